@@ -101,6 +101,8 @@ func TestGolden(t *testing.T) {
 		{"proxy", "proxy", Config{Format: Text}},
 		{"watch", "watch", Config{Format: Text, Stats: true}},
 		{"watch-json", "watch", Config{Format: JSON}},
+		{"witness", "witness", Config{Format: Text, Stats: true}},
+		{"witness-json", "witness", Config{Format: JSON}},
 		{"malformed", "malformed", Config{Format: Text, Stats: true}},
 		{"malformed-data", "malformed", Config{Format: Text, Data: true, Quiet: true}},
 		{"malformed-json", "malformed", Config{Format: JSON}},

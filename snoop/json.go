@@ -73,6 +73,8 @@ type jsonMessage struct {
 	// Commands lists the Redis commands of an EXECUTE request, and Outcome says in a response what has become of them.
 	Commands []shownCommand `json:"commands,omitempty"`
 	Outcome  string         `json:"outcome,omitempty"`
+	// WitnessTerm is the Raft term in a PROVEN read, or in the response to TERM.
+	WitnessTerm uint64 `json:"witness_term,omitempty"`
 	watchFields
 }
 
@@ -84,7 +86,7 @@ func (l *messageLine) MarshalJSON() ([]byte, error) {
 		Database: l.db, Part: l.part, Others: l.others, Number: l.number, Moved: l.moved, watchFields: l.watch,
 		Kept: l.record.KeepExpiry, Flags: l.record.Flags, Brief: l.brief, Notifications: l.notifications,
 		Condition: conditions[l.cond.If], Version: max(l.record.Version, l.cond.Version),
-		Commands: l.commands, Outcome: l.outcome,
+		Commands: l.commands, Outcome: l.outcome, WitnessTerm: l.witnessTerm,
 	}
 	if l.known {
 		id := hex.EncodeToString(l.id.shown())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -73,13 +74,15 @@ type (
 		place
 		dir direction
 		uid uint32
-		// op is the operation. For a ONCE request (a retryable write), it is the operation of the wrapped write.
+		// op is the operation. For a ONCE or PROVEN request, it is the operation of the wrapped request.
 		op     wire.Op
 		number uint64 // number is the sequence number of a ONCE (retryable write) request.
 		db     uint8  // db is the database number.
 		part   string // part is the action, such as "store", on the first record of a CHANGE request.
 		moved  bool   // moved is true if part is an erasure that belongs to a renaming.
 		watch  watchFields
+
+		witnessTerm uint64 // witnessTerm is the Raft term in a PROVEN request, or in the response to TERM.
 
 		commands []shownCommand // commands lists the Redis commands of an EXECUTE request.
 		outcome  string         // outcome says what has become of an EXECUTE request, such as "declined".
@@ -158,7 +161,7 @@ func (l *messageLine) readRequest(m *message, prefix []byte) (id []byte, err err
 	case forward.OpExecute:
 		return l.readExecute(m, prefix), nil
 	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce, wire.OpWatch,
-		forward.OpSettle:
+		forward.OpSettle, witness.OpTerm, witness.OpProven:
 		return l.readExtendedRequest(m), nil
 	default:
 		l.id = newSessionID(m.payload, m.size)

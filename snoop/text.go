@@ -146,6 +146,7 @@ func (l *messageLine) terms() string {
 	say(l.cond.If == wire.IfVersion, "if version %d", l.cond.Version)
 	say(l.others, "and others")
 	say(l.number > 0, "write %d", l.number)
+	say(l.witnessTerm > 0, "witness in term %d", l.witnessTerm)
 	return strings.Join(terms, ", ")
 }
 

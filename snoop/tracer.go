@@ -103,11 +103,11 @@ func (w *connTracer) found(dir direction, m *message, at time.Time) error {
 		size: m.size, wire: m.end - m.start}
 	var shown bool
 	if dir == toServer {
-		in, number, err := unwrapped(m)
+		in, err := l.unwrap(m)
 		if err != nil {
 			return err
 		}
-		l.op, l.number = in.Op, number
+		l.op = in.Op
 		id, err := l.readRequest(in, w.cfg.IDPrefix)
 		if err != nil {
 			return err

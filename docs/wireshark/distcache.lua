@@ -17,7 +17,7 @@ local classes = { [0] = "sessions", [1] = "records", [0x70] = "between nodes" }
 local operations = {
 	[0] = { [0] = "ADD", "GET", "REMOVE", "HAVE" },
 	[1] = { [0] = "LOAD", "STORE", "ERASE", "CLEAR", "READ", "CHANGE", "SCAN", "COUNT", "REGISTER", "ONCE",
-		"WATCH", "EXECUTE", "SETTLE" },
+		"WATCH", "EXECUTE", "SETTLE", "TERM", "PROVEN" },
 	[0x70] = { [0] = "WRITE", "READ", "TERM", "INDEX", "HELLO", "JOIN", "MOVE", "DROP", "TRANSFER", "MEMBER", "FOUND",
 		"CLOCK", "GRANTED" },
 }
@@ -28,7 +28,9 @@ local statuses = {
 }
 local once = 9 -- ONCE wraps a retryable write, which is shown instead
 local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5] = true, [11] = true, [12] = true } }
-local change, watch = 5, 10
+local proven = 14 -- PROVEN wraps a read that a proxy confirms with a follower; the read is shown instead
+local reads = { [0] = { [1] = true, [3] = true }, [1] = { [0] = true, [4] = true } }
+local change, watch, term = 5, 10, 13
 local actions = { [0] = "check", "store", "erase", "empty", "publish", "touch" }
 local kinds = { "stored", "deleted", "moved", "expired", "evicted", "emptied", "published", "session-added",
 	"session-removed", "session-expired", "session-evicted", "sessions-emptied", "notified" }
@@ -308,6 +310,7 @@ local function readRecordAnswer(m, tvb)
 	if m.operation == change and size == 9 and number(tvb, 1) > 0 then
 		m.terms = { "version " .. whole(number(tvb, 1)) }
 	end
+	if m.operation == term and size == 17 then m.terms = { "witness in term " .. whole(number(tvb, 1)) } end
 	if m.operation > 3 then return true end
 	if m.operation == 0 then -- LOAD
 		if size < 21 then return false end
@@ -323,14 +326,23 @@ local function readRecordAnswer(m, tvb)
 	return true
 end
 
--- unwrap turns a ONCE message into the write that it wraps, and returns that write's payload.
+-- unwrap turns a ONCE or PROVEN message into the request that it wraps, and returns that request's payload.
 local function unwrap(m, tvb)
-	if m.class ~= 1 or m.operation ~= once or m.answer or tvb:len() < 22 then return tvb end
-	m.number = whole(number(tvb, 8))
-	local class, operation = tvb(20, 1):uint(), tvb(21, 1):uint()
-	if not (writes[class] or {})[operation] then return tvb end
+	if m.class ~= 1 or m.answer then return tvb end
+	local overhead, allowed
+	if m.operation == once and tvb:len() >= 22 then
+		overhead, allowed = 22, writes
+		m.wrapper = "write " .. whole(number(tvb, 8))
+	elseif m.operation == proven and tvb:len() >= 18 then
+		overhead, allowed = 18, reads
+		m.wrapper = "witness in term " .. whole(number(tvb, 0))
+	else
+		return tvb
+	end
+	local class, operation = tvb(overhead - 2, 1):uint(), tvb(overhead - 1, 1):uint()
+	if not (allowed[class] or {})[operation] then return tvb end
 	m.class, m.operation, m.name = class, operation, operations[class][operation]
-	return tvb:len() > 22 and tvb(22):tvb() or { len = function() return 0 end }
+	return tvb:len() > overhead and tvb(overhead):tvb() or { len = function() return 0 end }
 end
 
 local function read(m, tvb)
@@ -369,7 +381,7 @@ local function match(m, pinfo, at)
 	if request then
 		m.id, m.request, m.latency = request.id, request.frame, (pinfo.abs_ts - request.time) * 1000
 		m.aboutServer = request.of.aboutServer
-		if m.operation == once then
+		if m.operation == once or m.operation == proven then
 			m.class, m.operation, m.name = request.of.class, request.of.operation, request.of.name
 		end
 	end
@@ -436,9 +448,9 @@ local function message(tvb, pinfo, tree, from, to, parts)
 	if m.answer then match(m, pinfo, from) end
 	payload = unwrap(m, payload or empty)
 	m.broken = not read(m, payload)
-	if m.number then
+	if m.wrapper then
 		m.terms = m.terms or {}
-		table.insert(m.terms, "write " .. m.number)
+		table.insert(m.terms, m.wrapper)
 	end
 	if not m.answer then match(m, pinfo, from) end
 	show(m, pinfo, tree, tvb(from, to - from), payload)

@@ -19,7 +19,7 @@ func TestWireshark(t *testing.T) {
 	needs(t, "tshark")
 	t.Parallel()
 	for name, golden := range map[string]string{"conversation": "text", "state": "state", "proxy": "proxy",
-		"watch": "watch"} {
+		"watch": "watch", "witness": "witness"} {
 		t.Run(name, func(t *testing.T) {
 			dir := testutil.SourcePath("snoop/testdata")
 			record, err := os.ReadFile(filepath.Join(dir, name+".rec"))
@@ -38,7 +38,7 @@ func TestWireshark(t *testing.T) {
 	}
 }
 
-var message = regexp.MustCompile(`(ADD|GET|REMOVE|HAVE|LOAD|STORE|ERASE|CLEAR|CHANGE|WATCH) +uid=[^;\n]*`)
+var message = regexp.MustCompile(`(ADD|GET|REMOVE|HAVE|LOAD|STORE|ERASE|CLEAR|CHANGE|WATCH|TERM|PROVEN) +uid=[^;\n]*`)
 
 // messages extracts the protocol message summaries from text, one per line, with runs of spaces collapsed.
 func messages(text string) string {
