@@ -81,7 +81,8 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race stress sim sim-mutants soak upgrade compare interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
-	bench-farm bench-hits bench-programs test-programs test-skipped kube-check manifest help-all powercut endurance
+	bench-pages bench-farm bench-hits bench-programs test-programs test-skipped kube-check manifest help-all \
+	powercut endurance
 
 # The text after "##" describes a target, and a line that starts with "##@" is a heading in "make help-all".
 EVERYDAY := build demo cluster test lint check run install clean
@@ -277,6 +278,9 @@ bench-programs: build
 bench-peers: bench-programs ## compare with Valkey, etcd, Redis and OTHER in ROUNDS (5) rounds of DURATION (2s)
 	@$(if $(PEERFLAGS),,$(PEERS) -rounds $(ROUNDS) -duration $(DURATION) -web && echo)
 	@exec $(PEERS) -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
+
+bench-pages: bench-programs ## compare the latency of single pages, at 0.5 ms between hosts, with Valkey and OTHER
+	@$(SUBCOMMAND) -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 
 bench-steady: bench-programs ## rewrite sessions for STEADY (5m), and draw rate and p99 in CHART (bin/steady.svg); OTHER
 	@exec $(PEERS) -steady -duration $(STEADY) -chart $(call quote,$(CHART)) $(PEERFLAGS)
