@@ -93,7 +93,7 @@ type Part struct {
 	// Moved declares that a DoErase part deletes its record because the CHANGE stores the record under another name.
 	// The event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
 	Moved bool
-	// Notifications holds the codes of the Redis keyspace notifications about the record, which docs/protocol.md lists.
+	// Notifications holds the codes of the Redis keyspace notifications about the record, which docs/reference/protocol.md lists.
 	// Watchers receive the codes with the part's event. If the part changes nothing, they receive an event of the kind
 	// [Notified].
 	//

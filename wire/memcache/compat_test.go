@@ -23,7 +23,7 @@ func TestLikeMemcached(t *testing.T) {
 }
 
 func likeMemcached(t *testing.T, file string, codec fronttest.Codec) {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/differences.md"))
+	docs, err := os.ReadFile(testutil.SourcePath("docs/reference/differences.md"))
 	testutil.OK(t, err)
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })

@@ -53,7 +53,7 @@ func BenchmarkSession(b *testing.B) {
 func TestCollectionsLikeRedis(t *testing.T) { fronttest.Recorded(t, testCollectionsLikeRedis) }
 
 func testCollectionsLikeRedis(t *testing.T) {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/differences.md"))
+	docs, err := os.ReadFile(testutil.SourcePath("docs/reference/differences.md"))
 	testutil.OK(t, err)
 	_, ours := start(t, resp.Config{AllowFlush: true})
 	theirs := fronttest.RealRedis(t, "")

@@ -17,7 +17,7 @@ import (
 func TestStreamsLikeRedis(t *testing.T) { fronttest.Recorded(t, testStreamsLikeRedis) }
 
 func testStreamsLikeRedis(t *testing.T) {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/differences.md"))
+	docs, err := os.ReadFile(testutil.SourcePath("docs/reference/differences.md"))
 	testutil.OK(t, err)
 	_, ours := start(t, resp.Config{AllowFlush: true})
 	theirs := fronttest.RealRedis(t, "")

@@ -14,11 +14,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-var updateCommands = flag.Bool("update-commands", false, "rewrite docs/redis-commands.md from the command table")
+var updateCommands = flag.Bool("update-commands", false, "rewrite docs/reference/redis-commands.md from the command table")
 
 const updateCommandLine = "go test ./wire/resp -run TestCommandsPage -update-commands"
 
-// groupTitles maps the keys of commandGroups to their headings in docs/redis-commands.md, in the order of the page.
+// groupTitles maps the keys of commandGroups to their headings in docs/reference/redis-commands.md, in the order of the page.
 var groupTitles = []struct{ group, title string }{
 	{"string", "Strings"}, {"bitmap", "Bitmaps"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"},
 	{"sortedset", "Sorted sets"}, {"hyperloglog", "HyperLogLog"}, {"stream", "Streams"},
@@ -28,21 +28,21 @@ var groupTitles = []struct{ group, title string }{
 	{"", "Server and sorting"},
 }
 
-// TestCommandsPage checks that docs/redis-commands.md matches the command table. With the flag -update-commands, it
+// TestCommandsPage checks that docs/reference/redis-commands.md matches the command table. With the flag -update-commands, it
 // rewrites the page instead.
 func TestCommandsPage(t *testing.T) {
-	path, want := testutil.SourcePath("docs/redis-commands.md"), commandsPage(t)
+	path, want := testutil.SourcePath("docs/reference/redis-commands.md"), commandsPage(t)
 	if *updateCommands {
 		testutil.OK(t, os.WriteFile(path, []byte(want), 0o644))
 	}
 	got, err := os.ReadFile(path)
 	testutil.OK(t, err)
 	if string(got) != want {
-		t.Errorf("docs/redis-commands.md does not match the command table; run: %s", updateCommandLine)
+		t.Errorf("docs/reference/redis-commands.md does not match the command table; run: %s", updateCommandLine)
 	}
 }
 
-// commandsPage returns the Markdown text of docs/redis-commands.md.
+// commandsPage returns the Markdown text of docs/reference/redis-commands.md.
 func commandsPage(t *testing.T) string {
 	groups := commandGroups()
 	var sections, refused strings.Builder

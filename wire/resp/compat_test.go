@@ -22,7 +22,7 @@ func TestLikeRedis(t *testing.T) {
 }
 
 func likeRedis(t *testing.T, file, password string) {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/differences.md"))
+	docs, err := os.ReadFile(testutil.SourcePath("docs/reference/differences.md"))
 	testutil.OK(t, err)
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })

@@ -75,8 +75,8 @@ func (s Symptom) explainRefusal() string {
 	case NotYet:
 		return "a node or proxy is too old for it; finish the upgrade, which dc_admin status shows"
 	case OverLimit:
-		return "a limit on size, memory or time was exceeded; let the application send less at once (differences.md " +
-			"lists the limits)"
+		return "a limit on size, memory or time was exceeded; let the application send less at once " +
+			"(reference/differences.md lists the limits)"
 	case Damaged:
 		return "a stored value cannot be decoded; run dc_admin verify, and delete the key"
 	case WrongPassword:

@@ -101,7 +101,7 @@ func TestScenariosMakeSense(t *testing.T) {
 }
 
 func TestGuideExplainsEveryName(t *testing.T) {
-	guide, err := os.ReadFile(testutil.SourcePath("docs/compare.md"))
+	guide, err := os.ReadFile(testutil.SourcePath("docs/internals/compare.md"))
 	testutil.OK(t, err)
 	var names []string
 	for _, trait := range traits {
@@ -112,7 +112,7 @@ func TestGuideExplainsEveryName(t *testing.T) {
 	}
 	for _, name := range names {
 		if !strings.Contains(string(guide), "`"+name+"`") {
-			t.Errorf("docs/compare.md does not mention `%s`", name)
+			t.Errorf("docs/internals/compare.md does not mention `%s`", name)
 		}
 	}
 }

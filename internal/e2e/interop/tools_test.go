@@ -105,9 +105,9 @@ func redisBenchmark(t *testing.T, at endpoints) {
 }
 
 // conversations sends scripted command sequences to distcache and to real memcached and Redis servers, and compares the
-// replies byte for byte. A difference fails the test unless docs/differences.md explains it.
+// replies byte for byte. A difference fails the test unless docs/reference/differences.md explains it.
 func conversations(t *testing.T, at endpoints, client bool) {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/differences.md"))
+	docs, err := os.ReadFile(testutil.SourcePath("docs/reference/differences.md"))
 	testutil.OK(t, err)
 	// original starts a real memcached or Redis server. If that server is not installed, the test falls back to the
 	// replies saved in testdata.

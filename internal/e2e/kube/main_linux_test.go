@@ -64,7 +64,7 @@ func checkMachine() error {
 	for _, program := range []string{"etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm", "unshare",
 		"nsenter", "chroot", "ip"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%s is not installed; docs/testing.md lists the packages", program)
+			return fmt.Errorf("%s is not installed; docs/internals/testing.md lists the packages", program)
 		}
 	}
 	if os.Geteuid() != 0 {

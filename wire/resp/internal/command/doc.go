@@ -35,7 +35,7 @@
 //
 // The tests are in package resp, because they send commands to a server. Add a test case for the command to
 // internal/e2e/limits, and for a write also to wire/resp/testdata/notifications.txt. Then regenerate
-// docs/redis-commands.md:
+// docs/reference/redis-commands.md:
 //
 //	go test ./wire/resp -run TestCommandsPage -update-commands
 package command
