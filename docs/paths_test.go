@@ -101,9 +101,14 @@ func anchors(text string) []string {
 // that have since been removed.
 func guides(t *testing.T) []string {
 	t.Helper()
-	pages, err := fs.Glob(repository, "docs/*.md")
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("no guides found: %v", err)
+	var pages []string
+	for _, page := range filesWithSuffix(t, ".md") {
+		if strings.HasPrefix(page, "docs/") {
+			pages = append(pages, page)
+		}
+	}
+	if len(pages) == 0 {
+		t.Fatal("no guides found")
 	}
 	return append(pages, "README.md", "CONTRIBUTING.md", "SECURITY.md")
 }

@@ -93,9 +93,9 @@ type Part struct {
 	// Moved declares that a DoErase part deletes its record because the CHANGE stores the record under another name.
 	// The event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
 	Moved bool
-	// Notifications holds the codes of the Redis keyspace notifications about the record, which docs/reference/protocol.md lists.
-	// Watchers receive the codes with the part's event. If the part changes nothing, they receive an event of the kind
-	// [Notified].
+	// Notifications holds the codes of the Redis keyspace notifications about the record, which
+	// docs/reference/protocol.md lists. Watchers receive the codes with the part's event. If the part changes nothing,
+	// they receive an event of the kind [Notified].
 	//
 	// A CHANGE normally has one part per record. A DoCheck part with notifications and without a condition is exempt
 	// from that rule. A store that is too old for notifications refuses the CHANGE and changes nothing.

@@ -2,8 +2,8 @@
 // meta and binary protocols on the same port. A record is a memcached item: a key with its value, flags and TTL.
 //
 // Create a server with [New], call [Server.Serve] for each listener, and stop it with [Server.Shutdown] or
-// [Server.Close]. The file docs/reference/differences.md in the repository lists the differences from memcached and the reasons
-// for them.
+// [Server.Close]. The file docs/reference/differences.md in the repository lists the differences from memcached and the
+// reasons for them.
 //
 // # Protocols
 //

@@ -14,11 +14,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-var updateCommands = flag.Bool("update-commands", false, "rewrite docs/reference/redis-commands.md from the command table")
+var updateCommands = flag.Bool("update-commands", false, "rewrite docs/reference/redis-commands.md")
 
-const updateCommandLine = "go test ./wire/resp -run TestCommandsPage -update-commands"
+const updateCommandLine = "make reference"
 
-// groupTitles maps the keys of commandGroups to their headings in docs/reference/redis-commands.md, in the order of the page.
+// groupTitles maps the keys of commandGroups to their headings in docs/reference/redis-commands.md, in the order of the
+// page.
 var groupTitles = []struct{ group, title string }{
 	{"string", "Strings"}, {"bitmap", "Bitmaps"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"},
 	{"sortedset", "Sorted sets"}, {"hyperloglog", "HyperLogLog"}, {"stream", "Streams"},
@@ -28,8 +29,8 @@ var groupTitles = []struct{ group, title string }{
 	{"", "Server and sorting"},
 }
 
-// TestCommandsPage checks that docs/reference/redis-commands.md matches the command table. With the flag -update-commands, it
-// rewrites the page instead.
+// TestCommandsPage checks that docs/reference/redis-commands.md matches the command table. With the flag
+// -update-commands, it rewrites the page instead.
 func TestCommandsPage(t *testing.T) {
 	path, want := testutil.SourcePath("docs/reference/redis-commands.md"), commandsPage(t)
 	if *updateCommands {
@@ -104,7 +105,7 @@ func refusalReason(c *tableRow) string {
 	case run == reflect.ValueOf(noDump).Pointer():
 		return "The payload format is not implemented. Use `FUNCTION LIST WITHCODE` and `FUNCTION LOAD`."
 	case c.Name == "object|freq":
-		return "The server does not track how often keys are accessed."
+		return "As in Redis, it needs an LFU eviction policy, which the server never reports."
 	}
 	return ""
 }

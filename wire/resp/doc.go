@@ -6,8 +6,8 @@
 //
 // The server supports strings, bitmaps, hashes, lists, sets, sorted sets, streams, transactions, Lua scripts,
 // functions, publish/subscribe, keyspace notifications, client-side caching and Redis Sentinel's protocol. In the
-// repository, docs/reference/redis-commands.md lists the commands, and docs/reference/differences.md explains the differences from Redis.
-// This documentation calls a Redis key with its value and TTL a record.
+// repository, docs/reference/redis-commands.md lists the commands, and docs/reference/differences.md explains the
+// differences from Redis. This documentation calls a Redis key with its value and TTL a record.
 //
 // # Ordering
 //

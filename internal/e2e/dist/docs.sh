@@ -8,7 +8,7 @@ from=$(dirname "$0")/../../..
 mkdir -p "$top/$guides/man" "$top/$guides/systemd" "$top/$guides/wireshark"
 
 # Packages have no source code, so a link to a Go package becomes its text.
-unlink_source='s,\[([^]]*)\]\((\.\./)?(cmd|contrib|internal|loadtest|proxy|raftstore|snoop|wire)(/[^)]*)?\),\1,g'
+unlink_source='s,\[([^]]*)\]\((\.\./)*(cmd|contrib|internal|loadtest|proxy|raftstore|snoop|wire)(/[^)]*)?\),\1,g'
 # If the guides are in TOP itself, their links to README.md and the pages beside it lose the "../", and their own
 # README.md needs another name.
 up=../ index=README.md
@@ -21,6 +21,12 @@ for page in "$from"/docs/*.md; do
 	name=${page##*/}
 	if [ "$name" = README.md ]; then name=$index; fi
 	sed -E -e "$unlink_source" -e "s,\]\(\.\./([A-Z]+\.md),]($up\1,g" "$page" >"$top/$guides/$name"
+done
+for page in "$from"/docs/*/*.md; do
+	copy=$top/$guides/${page#"$from"/docs/}
+	mkdir -p "${copy%/*}"
+	sed -E -e "$unlink_source" -e "s,\]\(\.\./README\.md,](../$index,g" \
+		-e "s,\]\(\.\./\.\./([A-Z]+\.md),](../$up\1,g" "$page" >"$copy"
 done
 cp "$from/LICENSE" "$top"
 cp "$from/docs/alerts.yml" "$from/docs/grafana-dashboard.json" "$from"/docs/*.png "$from"/docs/*.svg "$top/$guides"

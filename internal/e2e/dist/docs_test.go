@@ -25,10 +25,14 @@ func TestPackagedLinks(t *testing.T) {
 		if !bytes.HasPrefix(readme, []byte("# distcache\n")) {
 			t.Errorf("guides in %s: README.md is not the project's README", guides)
 		}
-		pages, err := filepath.Glob(filepath.Join(top, guides, "*.md"))
-		testutil.OK(t, err)
+		var pages []string
+		for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md"} {
+			found, err := filepath.Glob(filepath.Join(top, pattern))
+			testutil.OK(t, err)
+			pages = append(pages, found...)
+		}
 		links := 0
-		for _, page := range append(pages, filepath.Join(top, "README.md"), filepath.Join(top, "CHANGELOG.md")) {
+		for _, page := range pages {
 			text, err := os.ReadFile(page)
 			testutil.OK(t, err)
 			for _, m := range link.FindAllSubmatch(text, -1) {

@@ -1,5 +1,5 @@
-// Package docscheck runs the commands in README.md and docs/*.md, and compares their output with the output that the
-// guides show. Run it with "make docs-check". The guides are the only list of commands.
+// Package docscheck runs the commands in README.md and the pages under docs, and compares their output with the output
+// that the guides show. Run it with "make docs-check". The guides are the only list of commands.
 //
 // A block that is indented by four spaces is one of the following:
 //

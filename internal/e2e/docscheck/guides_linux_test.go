@@ -24,6 +24,9 @@ func TestGuides(t *testing.T) {
 	testutil.Needs(t, "bash", "curl", "ip", "mount")
 	guides, err := filepath.Glob(testutil.SourcePath("docs/*.md"))
 	testutil.OK(t, err)
+	nested, err := filepath.Glob(testutil.SourcePath("docs/*/*.md"))
+	testutil.OK(t, err)
+	guides = append(guides, nested...)
 	bin := t.TempDir()
 	release := "-X github.com/distcache/distcache/internal/app/config.release=" + version
 	build := exec.Command("go", "build", "-ldflags", release, "-o", bin, testutil.SourcePath("cmd/..."),
