@@ -32,7 +32,7 @@ MOMENTS  ?= 20
 SCENARIOS ?=
 # The directory that has the guest's kernel in boot/ and its modules in lib/modules/.
 KERNEL   ?= /
-LISTEN   ?= IP:127.0.0.1:9001
+LISTEN   ?= 127.0.0.1:9001
 DATA     ?= ./distcache-data
 PREFIX   ?= /usr/local
 DIST     ?= dist
@@ -82,7 +82,7 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 	race stress sim sim-mutants soak upgrade compare interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
 	bench-pages bench-farm bench-hits bench-programs test-programs test-skipped kube-check manifest help-all \
-	powercut endurance
+	powercut endurance prebuilt reference
 
 # The text after "##" describes a target, and a line that starts with "##@" is a heading in "make help-all".
 EVERYDAY := build demo cluster test lint check run install clean
@@ -163,14 +163,25 @@ check: ## run what CI runs: all tests, race, lint, upgrade, interop and docs-che
 
 ##@ Run and install
 
-run: build ## run one durable node on LISTEN (IP:127.0.0.1:9001), with its data in ./distcache-data
+run: build ## run one durable node on LISTEN (127.0.0.1:9001), with its data in ./distcache-data
 	exec ./bin/dc_server -listen $(call quote,$(LISTEN)) -data $(call quote,$(DATA))
 
 demo-secure: build ## show that a cluster with TLS and a seal key leaves no plaintext anywhere
 	$(GO) build -o bin/demo ./internal/e2e/demo
 	exec ./bin/demo secure
 
-install: build ## install the programs, man pages and systemd units in PREFIX (/usr/local)
+# sudo usually drops Go from the PATH. Without Go, "make install" takes the programs that "make build" has left.
+HAVE_GO := $(shell command -v $(GO) 2>/dev/null)
+
+prebuilt:
+	@for program in $(TOOLS:%=bin/%); do \
+		test -x $$program && continue; \
+		echo "$$program is missing, and Go is not in the PATH. Run \"make build\" first, without sudo." >&2; \
+		exit 1; \
+	done
+	@echo 'Go is not in the PATH, so the programs in bin/ are installed without being rebuilt.'
+
+install: $(if $(HAVE_GO),build,prebuilt) ## install the programs, man pages and systemd units in PREFIX (/usr/local)
 	$(INSTALL) -d $(TO_BIN) $(TO_MAN)/man1 $(TO_MAN)/man8 $(TO_UNITS)
 	$(INSTALL) -m 755 $(TOOLS:%=bin/%) $(TO_BIN)
 	$(INSTALL) -m 644 $(MAN1) $(TO_MAN)/man1
@@ -324,6 +335,10 @@ kube-check: ## try the Helm chart under Kubernetes' controllers (root); SCENARIO
 manifest: ## generate docs/deploy/kubernetes.yaml from the Helm chart
 	@command -v helm >/dev/null || { echo 'make manifest: helm is not installed'; exit 1; }
 	DISTCACHE_DIST=1 $(GO) test -count 1 -run '^TestManifestMatchesChart$$' ./internal/e2e/dist -update
+
+reference: ## generate the pages in docs/reference from the man pages and the source
+	$(GO) test -count 1 ./docs/reference -update
+	$(GO) test -count 1 -run '^TestCommandsPage$$' ./wire/resp -update-commands
 
 cross: ## compile and vet the code and its tests for SYSTEMS (macOS, FreeBSD, 32-bit Linux)
 	@set -e; for system in $(SYSTEMS); do \

@@ -53,3 +53,43 @@ func TestMakefileInAnyDirectory(t *testing.T) {
 		t.Errorf("after make uninstall: %v", err)
 	}
 }
+
+// TestInstallBuildsOnlyWithGo checks "make install" with and without Go, which sudo usually drops from the PATH.
+func TestInstallBuildsOnlyWithGo(t *testing.T) {
+	testutil.Needs(t, "make")
+	for _, test := range []struct {
+		name      string
+		goCommand string
+		built     bool
+		want      string
+	}{
+		{name: "with Go", goCommand: "echo", built: true, want: "-o bin/ ./cmd/..."},
+		{name: "without Go", goCommand: "missing-go", built: true, want: "without being rebuilt"},
+		{name: "without Go or programs", goCommand: "missing-go", want: `Run "make build" first`},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			dir := t.TempDir()
+			for _, name := range []string{"Makefile", "docs"} {
+				testutil.OK(t, os.Symlink(testutil.SourcePath(name), filepath.Join(dir, name)))
+			}
+			if test.built {
+				testutil.OK(t, os.Mkdir(filepath.Join(dir, "bin"), 0o755))
+				testutil.OK(t, os.WriteFile(filepath.Join(dir, "bin/dc_server"), nil, 0o755))
+			}
+			cmd := exec.Command("make", "install", "TOOLS=dc_server", "PREFIX=local", "GO="+test.goCommand)
+			cmd.Dir = dir
+			cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+			out, err := cmd.CombinedOutput()
+			if succeeded := err == nil; succeeded != test.built {
+				t.Errorf("make succeeded: %t, want %t", succeeded, test.built)
+			}
+			if !strings.Contains(string(out), test.want) {
+				t.Errorf("the output lacks %q:\n%s", test.want, out)
+			}
+			_, err = os.Stat(filepath.Join(dir, "local/bin/dc_server"))
+			if installed := err == nil; installed != test.built {
+				t.Errorf("dc_server is installed: %t, want %t", installed, test.built)
+			}
+		})
+	}
+}
