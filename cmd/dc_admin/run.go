@@ -355,7 +355,7 @@ func newOptions() (*options, *config.Set) {
 	opts.addLimitFlags(set)
 	opts.addRedisFlags(set)
 	// Do not read command-specific flags from environment variables. A forgotten variable would silently affect later
-	// commands.
+	// commands. The mark also keeps these flags out of the general help.
 	for name := range commandsByFlag() {
 		set.MarkActions(name)
 	}
@@ -371,9 +371,9 @@ func intro() string {
 		rows = append(rows, [2]string{strings.TrimSpace(cmd.name + " " + cmd.operands), cmd.summary})
 	}
 	config.Columns(&b, rows)
-	fmt.Fprintf(&b, "\n\"%s COMMAND -h\" and \"%[1]s help COMMAND\" describe one command.\n\n", program)
-	b.WriteString("ADDR is UNIX:PATH, TLS:HOST:PORT or [IP:]HOST:PORT. Over plain IP, or over TLS with a monitor " +
-		"certificate, only status, members, top and check are allowed.")
+	fmt.Fprintf(&b, "\nRun \"%s help COMMAND\" for a command's description and flags.\n\n", program)
+	b.WriteString("ADDR is UNIX:PATH, TLS:HOST:PORT, or HOST:PORT such as 127.0.0.1:9100. Over plain IP, or over TLS " +
+		"with a monitor certificate, only status, members, top, check and limit list are allowed.")
 	return b.String()
 }
 

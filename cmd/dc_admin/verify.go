@@ -30,8 +30,7 @@ or if a member is damaged, down or too far behind; the others are still compared
 
 A member that had reported damage stops doing so if its file passes.
 
-One verification runs at a time. Interrupting dc_admin cancels it. The cluster's format level
-must be at least 11.`,
+One verification runs at a time. Interrupting dc_admin cancels it.`,
 		interrupted: "The verification was canceled.",
 		run:         verifyMembers,
 	}

@@ -17,13 +17,15 @@ const intro = `usage: dc_client -server ADDR [flags]
 
 The local proxy for distcache clients. It forwards their requests to a dc_server over one connection.
 
-  one server      dc_client -server IP:cache1:9001
-  three           dc_client -server IP:cache1:9001,IP:cache2:9001,IP:cache3:9001
-                  uses the first available server; the others are standbys
-  for httpd       dc_client -server IP:cache1:9001 -mintimeout 300000
-  as memcached    dc_client -server IP:cache1:9001 -memcached IP:127.0.0.1:11211
+  one server      dc_client -server cache1:9001
+  three           dc_client -server cache1:9001,cache2:9001,cache3:9001
+                  uses one server at a time; the others are standbys
+  for httpd       dc_client -server cache1:9001 -mintimeout 300000
+  as Redis        dc_client -server cache1:9001 -redis 127.0.0.1:6380
+  as memcached    dc_client -server cache1:9001 -memcached 127.0.0.1:11211
 
-ADDR is IP:PORT for all interfaces, IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.`
+ADDR is HOST:PORT such as 127.0.0.1:6380, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.
+To listen on all interfaces, use :PORT, IP:PORT or TLS:PORT. The prefix IP: may precede HOST:PORT.`
 
 const defaultListen = "UNIX:/tmp/scache"
 
@@ -102,11 +104,11 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 	}
 	opts.fromFile = set.ConfigFile() != ""
 	if len(opts.servers) == 0 {
-		return nil, config.Usagef("-server is required: give a dc_server's address, such as -server IP:cache1:9001")
+		return nil, config.Usagef("-server is required: give a dc_server's address, such as -server cache1:9001")
 	}
 	for _, a := range opts.servers {
 		if a.Network() == "tcp" && a.Host() == "" {
-			return nil, config.Usagef("-server %v has no host to connect to: use IP:HOST:PORT", a)
+			return nil, config.Usagef("-server %v has no host to connect to: use HOST:PORT", a)
 		}
 		if err := a.CheckDial(); err != nil {
 			return nil, config.Usagef("-server: %w", err)

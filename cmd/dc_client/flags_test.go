@@ -90,11 +90,11 @@ func TestServersFromOneSource(t *testing.T) {
 func TestBadFlags(t *testing.T) {
 	const ok = "-server IP:a:1 "
 	for args, want := range map[string]string{
-		"":                     "-server is required: give a dc_server's address, such as -server IP:cache1:9001",
+		"":                     "-server is required: give a dc_server's address, such as -server cache1:9001",
 		ok + "word":            `unexpected argument "word": settings are given as -flag value`,
-		"-server IP:9001":      "-server IP:9001 has no host to connect to: use IP:HOST:PORT",
-		"-server IP::9001":     "-server IP:9001 has no host to connect to: use IP:HOST:PORT",
-		ok + "-connect IPv4:9": "-server IPv4:9 has no host to connect to: use IP:HOST:PORT",
+		"-server IP:9001":      "-server IP:9001 has no host to connect to: use HOST:PORT",
+		"-server IP::9001":     "-server IP:9001 has no host to connect to: use HOST:PORT",
+		ok + "-connect IPv4:9": "-server IPv4:9 has no host to connect to: use HOST:PORT",
 		"-server IP:cache:0":   `-server: address "IP:cache:0": cannot connect to port 0`,
 		ok + "-server IP:localhost:2 -listen IP:2": "-server IP:localhost:2 is the same address as -listen IP:2: " +
 			"requests would loop back to this process",

@@ -154,7 +154,7 @@ func TestBadFlags(t *testing.T) {
 	)
 	for args, want := range map[string]string{
 		ok + "-peer-deny n3": "-peer-deny needs -certs: without certificates a node can claim any name",
-		"": "-listen is required: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
+		"": "-listen is required: give an address for clients, such as -listen 127.0.0.1:9001 " +
 			"or -listen UNIX:/run/distcache.sock, or use -memcached, -redis or -sessiond",
 		ok + "word":        `unexpected argument "word": settings are given as -flag value`,
 		ok + "-colour red": "unknown flag -colour",

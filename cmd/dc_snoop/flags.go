@@ -25,12 +25,13 @@ const intro = `usage: dc_snoop -listen ADDR -server ADDR [flags]
 Relays traffic unchanged between distcache clients and their server, and prints a line
 for each request and each response.
 
-  all messages        dc_snoop -listen UNIX:/tmp/scache -server IP:cache1:9001
+  all messages        dc_snoop -listen UNIX:/tmp/scache -server cache1:9001
   failing REMOVEs     dc_snoop ... -op remove -format json |
                           jq 'select(.event == "answer" and .status != "OK")'
   latency summaries   dc_snoop ... -quiet -stats -interval 5
 
-ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N, and to listen also IP:PORT for all interfaces.`
+ADDR is HOST:PORT such as 127.0.0.1:9001, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.
+To listen on all interfaces, use :PORT, IP:PORT or TLS:PORT. The prefix IP: may precede HOST:PORT.`
 
 // options holds dc_snoop's settings.
 type options struct {
@@ -129,7 +130,7 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 		return nil, config.Usagef("-listen is required: give an address for clients, such as -listen UNIX:/tmp/scache")
 	case len(opts.server) == 0:
 		return nil, config.Usagef("-server is required: give the server's address, " +
-			"such as -server IP:localhost:9001")
+			"such as -server localhost:9001")
 	case len(opts.server) > 1:
 		return nil, config.Usagef("-server is given %d times: dc_snoop relays to only one server; "+
 			"dc_client accepts several", len(opts.server))

@@ -95,7 +95,7 @@ func TestBadFlags(t *testing.T) {
 	)
 	for _, test := range []struct{ args, want string }{
 		{"", "-listen is required: give an address for clients, such as -listen UNIX:/tmp/scache"},
-		{"-listen IP:9001", "-server is required: give the server's address, such as -server IP:localhost:9001"},
+		{"-listen IP:9001", "-server is required: give the server's address, such as -server localhost:9001"},
 		{"-listen UNIX:/a -server IP:9001",
 			`-server: address "IP:9001": it names no host to connect to, so it can be used only for listening`},
 		{"-listen IP:9001 -server 1", "-server " + address + `"1": ` +

@@ -26,7 +26,8 @@ With -bench it measures throughput and latency instead.
 With -resume it tests whether TLS servers, such as a fleet of web servers, resume each other's
 sessions, and explains any failures. The servers do not need to run distcache.
 
-ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.`
+ADDR is HOST:PORT such as 127.0.0.1:9001, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.
+The prefix IP: may precede HOST:PORT.`
 
 // options holds the values of dc_test's flags.
 type options struct {
@@ -81,7 +82,7 @@ func newOptions() (*options, *config.Set) {
 	o.mix[wire.OpAdd], o.mix[wire.OpGet] = 10, 90
 	set := config.New(program, intro)
 	set.Group("Connections")
-	set.List("connect", "ADDR", "an address such as IP:127.0.0.1:9001 or UNIX:/tmp/scache",
+	set.List("connect", "ADDR", "an address such as 127.0.0.1:9001 or UNIX:/tmp/scache",
 		"the server to test; repeat the flag or use commas to spread the workers over several servers",
 		func(word string) error {
 			a, err := config.ParseAddress(word)
@@ -172,7 +173,7 @@ func (o *options) finish(set *config.Set) error {
 		return config.Usagef("-resume-name requires -resume")
 	}
 	if len(o.connect) == 0 {
-		return config.Usagef("no server given: -connect takes an address such as IP:127.0.0.1:9001 or UNIX:/tmp/scache")
+		return config.Usagef("no server given: -connect takes an address such as 127.0.0.1:9001 or UNIX:/tmp/scache")
 	}
 	only := map[bool][]string{
 		true:  {"state", "ops", "progress", "datamin", "datamax", "timevar", "mintimeout"},

@@ -34,20 +34,32 @@ func TestPagesHaveTheProgramsFlags(t *testing.T) {
 	bin, err := testutil.Programs(t.TempDir(), programs...)
 	testutil.OK(t, err)
 	for _, name := range programs {
-		cmd := exec.Command(filepath.Join(bin, name), "-h")
-		cmd.Env = []string{}
-		usage, err := cmd.Output()
-		if err != nil {
-			t.Errorf("%s -h: %v", name, err)
-			continue
+		usage := help(t, filepath.Join(bin, name), "-h")
+		_, commands, _ := strings.Cut(usage, "\nCommands:\n")
+		for _, command := range commandRow.FindAllStringSubmatch(commands, -1) {
+			// Skip the command's description, whose examples could look like rows of flags.
+			_, flags, _ := strings.Cut(help(t, filepath.Join(bin, name), "help", command[1]), "\nFlags")
+			usage += flags
 		}
 		page, err := os.ReadFile(name + ".1")
 		if err != nil {
 			t.Errorf("%s has no page: %v", name, err)
 			continue
 		}
-		compare(t, name, parseUsage(string(usage)), parsePage(string(page)))
+		compare(t, name, parseUsage(usage), parsePage(string(page)))
 	}
+}
+
+// help runs program with args and an empty environment, and returns its output.
+func help(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(program, args...)
+	cmd.Env = []string{}
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v", cmd, err)
+	}
+	return string(out)
 }
 
 // TestUncommentedTemplate checks that each daemon takes its template, with every default uncommented, like no settings.
@@ -103,6 +115,7 @@ func hasWord(text, word string) bool {
 }
 
 var (
+	commandRow = regexp.MustCompile(`(?m)^  ([a-z][a-z-]+) `)
 	usageRow   = regexp.MustCompile(`^  -(\S+)(?: (\S+))?(?:   +(.*))?$`)
 	usageAlias = regexp.MustCompile(`^  -h, -help, -\?`)
 	deflt      = regexp.MustCompile(`\(default ([^)]*)\)$`)

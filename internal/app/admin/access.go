@@ -15,7 +15,7 @@ import (
 //   - Full access is given over a Unix socket, where the file mode provides authentication, and to TLS clients whose
 //     certificate has the role admin or node.
 //   - Read-only access (GET and HEAD) is given to other TLS clients, such as those with the role monitor, and over
-//     plain TCP.
+//     plain TCP. Listings that need full access, such as the list of records, therefore use POST.
 
 // authorize returns nil if the client may make the request r, and otherwise the error to respond with.
 func authorize(r *http.Request) *Error {
@@ -38,8 +38,9 @@ func authorize(r *http.Request) *Error {
 		}
 		return &Error{
 			Code:    http.StatusForbidden,
-			Message: "a certificate with the role " + string(id.Role) + " may only read",
-			Hint:    "Changes require an admin certificate. Create one with \"dc_admin certs new DIR admin NAME\".",
+			Message: "a certificate with the role " + string(id.Role) + " may only read the status and metrics",
+			Hint: "This command needs an admin certificate. Create one with " +
+				"\"dc_admin certs new DIR admin NAME\".",
 		}
 	}
 	if isReading(r) {
@@ -47,7 +48,7 @@ func authorize(r *http.Request) *Error {
 	}
 	return &Error{
 		Code:    http.StatusForbidden,
-		Message: "the cluster cannot be changed over TCP without TLS, because the client is not authenticated",
+		Message: "this command needs the admin socket or an admin certificate: plain TCP is not authenticated",
 		Hint: "On the node itself, connect to its admin socket: UNIX:<its data directory>/admin.sock. From " +
 			"elsewhere, connect to TLS:HOST:PORT with an admin certificate.",
 	}

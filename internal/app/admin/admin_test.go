@@ -157,7 +157,7 @@ func TestChangesAreRefusedOverTCP(t *testing.T) {
 	node := newFake()
 	_, client := serve(t, node, "tcp")
 	for _, change := range changes {
-		wantError(t, change.call(t.Context(), client), http.StatusForbidden, "cannot be changed over TCP")
+		wantError(t, change.call(t.Context(), client), http.StatusForbidden, "needs the admin socket")
 	}
 	if len(node.calls) > 0 {
 		t.Errorf("the node received the call %s", <-node.calls)

@@ -16,10 +16,11 @@ const (
 	fileWidth  = 100
 )
 
-// Usage prints the help text: the introduction, then all flags by group in two columns.
+// Usage prints the help text: the introduction, then the flags by group in two columns. For a tool with subcommands, it
+// prints only the global flags.
 func (s *Set) Usage(w io.Writer) {
 	Text(w, s.intro)
-	s.Flags(w)
+	s.Flags(w, s.globalFlags()...)
 	example := s.Variable(s.groups[0].flags[0].name)
 	flag := "Flags"
 	// A tool with subcommands (which sets Completer.Refuses) reads only its global flags from the environment. Say so
@@ -34,6 +35,22 @@ func (s *Set) Usage(w io.Writer) {
 	fmt.Fprintln(w)
 	Text(w, last+".")
 }
+
+// globalFlags returns the names of the flags that do not belong to particular subcommands. A tool marks the flags of
+// its subcommands with [Set.MarkActions].
+func (s *Set) globalFlags() (names []string) {
+	hasSubcommands := s.Completer.Refuses != nil
+	for name, f := range s.flags {
+		if !hasSubcommands || !f.isAction {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// AppendUsage appends text to the description of the named flag. A program uses it for a flag that it shares with other
+// programs.
+func (s *Set) AppendUsage(name, text string) { s.flags[name].usage += text }
 
 // Text prints text wrapped to the width of the help output. Blank lines separate paragraphs. Lines that start with a
 // space are printed unchanged.
