@@ -1,5 +1,5 @@
 # Three nodes and a proxy on one machine, for trying distcache. In production, run each node on a separate machine.
-# The deployment guide, deploy.md, explains how to build the image and create the certificates in ./certs.
+# The guide containers.md explains how to build the image and create the certificates in ./certs.
 #
 #   docker compose up -d        or        podman-compose up -d
 

@@ -1,5 +1,5 @@
 # A pod that mounts the volume of a stopped node, so that "kubectl exec" can run dc_admin on the node's files. The
-# deployment guide, deploy.md, has the procedures. Set the same image as the nodes have, and the node's claimName.
+# guide containers.md has the procedures. Set the same image as the nodes have, and the node's claimName.
 
 apiVersion: v1
 kind: Pod

@@ -1,4 +1,4 @@
-# The deployment guide, deploy.md, has the procedures for this chart. Every Secret must be in the release's namespace.
+# The guide containers.md has the procedures for this chart. Every Secret must be in the release's namespace.
 
 # The image that you built from the Containerfile, such as registry.example.com/distcache:1.2.3. Required.
 image: ""

@@ -116,7 +116,7 @@ func TestChartAlerts(t *testing.T) {
 }
 
 const manifestHeader = "" +
-	`# A three-node distcache cluster for Kubernetes. The deployment guide, deploy.md, explains how to build the image,
+	`# A three-node distcache cluster for Kubernetes. The guide containers.md explains how to build the image,
 # create the Secret that holds the certificates, and scale the cluster.
 #
 # In the source tree, "make manifest" generates this file from the chart and kubernetes-values.yaml.

@@ -12,21 +12,21 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// repairCommands returns the three dc_admin commands that docs/deploy.md runs in a second container: rejoin, the dry
+// repairCommands returns the three dc_admin commands that containers.md runs in a second container: rejoin, the dry
 // run of recover, and recover. prefix is the text before the arguments of dc_admin.
 func repairCommands(t *testing.T, prefix string) (rejoin, dryRun, recovery []string) {
 	t.Helper()
-	guide, err := os.ReadFile(testutil.SourcePath("docs/deploy.md"))
+	guide, err := os.ReadFile(testutil.SourcePath("docs/containers.md"))
 	testutil.OK(t, err)
 	found := regexp.MustCompile(regexp.QuoteMeta(prefix)+" .*").FindAllString(string(guide), -1)
 	if len(found) != 3 {
-		t.Fatalf("deploy.md has %d commands with %q, want 3", len(found), prefix)
+		t.Fatalf("containers.md has %d commands with %q, want 3", len(found), prefix)
 	}
 	command := func(line string) []string { return strings.Fields("dc_admin" + strings.TrimPrefix(line, prefix)) }
 	return command(found[0]), command(found[1]), command(found[2])
 }
 
-// checkRepair follows the procedures of docs/deploy.md for the second node of a running deployment. prefix is as for
+// checkRepair follows the procedures of containers.md for the second node of a running deployment. prefix is as for
 // repairCommands. If idle is not nil, it is the command of the container in which dc_admin runs.
 func (f *deployment) checkRepair(prefix string, idle []string) {
 	f.t.Helper()

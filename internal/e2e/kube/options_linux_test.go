@@ -33,7 +33,7 @@ func options(c *cluster) {
 		--set backup.enabled=true`)
 	c.settle(3)
 	c.run("kubectl exec distcache-0 -- dc_admin flush records -yes")
-	c.follow(c.guide("deploy.md", "--from=cronjob"))
+	c.follow(c.guide("containers.md", "--from=cronjob"))
 	c.run("kubectl wait --for=condition=Complete --timeout=5m job/restore")
 	l.verify()
 }

@@ -15,7 +15,7 @@ import (
 // install follows the guide's installation, and checks what protects the cluster.
 func install(c *cluster) {
 	c.mustFail("kubectl run control --image=distcache", "violates PodSecurity")
-	c.follow(c.guide("deploy.md", "helm install"))
+	c.follow(c.guide("containers.md", "helm install"))
 	c.settle(3)
 	l := c.newLedger().start()
 	members, err := c.members("distcache-0")
@@ -56,8 +56,9 @@ func install(c *cluster) {
 
 // checkSidecar runs the guide's sidecar, and stores sessions through it as a user who shares no group with it.
 func checkSidecar(c *cluster) {
-	c.follow(c.guide("deploy.md", "web-certs"))
-	command := strings.Fields(strings.ReplaceAll(c.guide("deploy.md", "-server TLS:distcache:9001")[0], `\`, ""))
+	c.follow(c.guide("containers.md", "web-certs"))
+	line := c.guide("containers.md", "-server TLS:distcache:9001")[0]
+	command := strings.Fields(strings.ReplaceAll(line, `\`, ""))
 	c.run(`sed 's|COMMAND|` + strings.Join(command, `", "`) + `|' "$SOURCE"/internal/e2e/kube/testdata/web.yaml |
 		kubectl apply -f -; kubectl wait --for=condition=Ready --timeout=5m pod/web`)
 	const webUser = 33
@@ -117,7 +118,7 @@ func scale(c *cluster) {
 	c.mustFail("helm upgrade distcache ./chart --reset-then-reuse-values --set replicas=7", "scale to 5 first")
 	c.takeFewest()
 	for range 2 {
-		c.follow(c.commandsWith(c.follow(c.guide("deploy.md", "replicas=5")), "rollout status"))
+		c.follow(c.commandsWith(c.follow(c.guide("containers.md", "replicas=5")), "rollout status"))
 		c.settle(5)
 		c.expectStops(3, 0)
 		l.waitForWrites()
@@ -140,7 +141,7 @@ func repair(c *cluster) {
 		return strings.Fields(id)[0]
 	}
 	before := serverID()
-	c.follow(c.guide("deploy.md", "pvc sessions-distcache-1 --wait=false"))
+	c.follow(c.guide("containers.md", "pvc sessions-distcache-1 --wait=false"))
 	c.run("kubectl wait --for=create --timeout=5m pod/distcache-1")
 	c.run("kubectl wait --for=condition=Ready --timeout=5m pod/distcache-1")
 	c.settle(3)
@@ -151,7 +152,7 @@ func repair(c *cluster) {
 
 	c.takeDown("distcache-0")
 	c.takeDown("distcache-2")
-	for _, command := range c.guide("deploy.md", "--replicas=0") {
+	for _, command := range c.guide("containers.md", "--replicas=0") {
 		if strings.Contains(command, "dc_admin recover") && !strings.HasSuffix(command, "-yes") {
 			c.mustFail(command, "nothing was changed")
 		} else {
@@ -160,7 +161,7 @@ func repair(c *cluster) {
 	}
 	c.setDown("distcache-0", false)
 	c.setDown("distcache-2", false)
-	c.follow(c.guide("deploy.md", `"ordinals"`))
+	c.follow(c.guide("containers.md", `"ordinals"`))
 	c.settle(3)
 	c.upgrade("--set replicas=4 --force-conflicts")
 	c.settle(4)
@@ -170,7 +171,7 @@ func repair(c *cluster) {
 // replaceCA follows the guide's three upgrades, from the generated CA to a CA of the operator.
 func replaceCA(c *cluster) {
 	l := c.install()
-	c.follow(c.guide("deploy.md", "web-certs"))
+	c.follow(c.guide("containers.md", "web-certs"))
 	c.run("dc_admin certs init new")
 	c.takeFewest()
 	for i, cas := range [][]string{{"ca", "new"}, {"new", "ca"}, {"new"}} {
@@ -205,7 +206,7 @@ func manifest(c *cluster) {
 	// The old manifest asks for a service account token, which the test's kubelet refuses to mount.
 	testutil.OK(c.t, c.call("PATCH", "serviceaccounts/default", fields{"automountServiceAccountToken": false}, nil))
 	c.run(`mv kubernetes.yaml new.yaml; cp "$SOURCE"/internal/e2e/kube/testdata/kubernetes-0.4.0.yaml kubernetes.yaml`)
-	c.follow(c.guide("deploy.md", "kubectl apply -f kubernetes.yaml"))
+	c.follow(c.guide("containers.md", "kubectl apply -f kubernetes.yaml"))
 	c.settle(3)
 	c.run("dc_admin certs new ca client web")
 	l := (&ledger{c: c, service: "distcache", port: 6379, tls: c.clientTLS("ca/web")}).start()

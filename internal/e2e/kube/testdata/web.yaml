@@ -1,4 +1,4 @@
-# A web server's pod as the deployment guide describes it, with only the sidecar. The test fills in the command.
+# A web server's pod as containers.md describes it, with only the sidecar. The test fills in the command.
 apiVersion: v1
 kind: Pod
 metadata:
