@@ -54,7 +54,7 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK {
 		t.Fatal(err)
 	}
-	n, session := second.node.Load(), second.sessions.current.Load()
+	n, session := second.node.Load(), second.clientSessions.current.Load()
 	added := errors.New("the write was never sent")
 	late = func() {
 		op := entry.Op{Kind: entry.Add, Timeout: 60_000, ID: []byte("id"), Data: []byte("data")}

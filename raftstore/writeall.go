@@ -175,7 +175,7 @@ func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 func (r *writeRequest) assignRequestIDs(ctx context.Context, n *node) (err error) {
 	if r.session == nil {
 		open := func(o *clientsession.Session) error { return r.openSession(ctx, n, nil, o) }
-		if r.session, err = r.sessions.get(ctx, open); err != nil {
+		if r.session, err = r.clientSessions.get(ctx, open); err != nil {
 			return err
 		}
 		for i := range r.ops {
@@ -213,7 +213,7 @@ func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	// This node's client session has expired. All operations share that session, so checking the first result is
 	// enough.
 	case !r.hasClientIdentity && results[0].Status == wire.Disconnected:
-		r.sessions.markExpired(r.session)
+		r.clientSessions.markExpired(r.session)
 		if !r.mayHaveApplied {
 			r.releaseRequestIDs()
 			return errRetry

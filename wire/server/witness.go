@@ -11,8 +11,8 @@ import (
 // This file serves the requests of a witnessed read, which a proxy confirms with a follower; see package witness.
 
 // unwrapProven replaces m, a PROVEN request, with the read in it, and notes the proof for that read.
-func (sess *session) unwrapProven(m *wire.Message) error {
-	if sess.s.store.Witness == nil {
+func (h *handler) unwrapProven(m *wire.Message) error {
+	if h.s.store.Witness == nil {
 		return wire.UnknownRequest
 	}
 	proof, op, payload, err := witness.ParseProven(m.Payload)
@@ -23,21 +23,21 @@ func (sess *session) unwrapProven(m *wire.Message) error {
 		return wire.UnknownRequest
 	}
 	m.Op, m.Payload = op, payload
-	sess.current.op, sess.current.proof = op, proof
-	return sess.s.rules.Check(op, len(payload))
+	h.current.op, h.current.proof = op, proof
+	return h.s.rules.Check(op, len(payload))
 }
 
 // answerTerm responds to the current request, which is a TERM. The leader checks the read itself against the current
 // access rules, so the witness does not wait to confirm them.
-func (sess *session) answerTerm() error {
-	node := sess.s.store.Witness
+func (h *handler) answerTerm() error {
+	node := h.s.store.Witness
 	if node == nil {
 		return wire.UnknownRequest
 	}
-	if !sess.conn.Client().Latest().HasAny() {
+	if !h.conn.Client().Latest().HasAny() {
 		return wire.Denied
 	}
-	sess.conn.Answer(termResponse{sess.current.uid, node.Proof()})
+	h.conn.Answer(termResponse{h.current.uid, node.Proof()})
 	return nil
 }
 
@@ -63,13 +63,13 @@ func (r termResponse) AppendAnswer(dst []byte) []byte {
 const maxReadsPerCheck = 4
 
 // witnessHint returns the part of the routing hint from which a proxy chooses a witness.
-func (sess *session) witnessHint() witness.Hint {
-	node := sess.s.store.Witness
-	if node == nil || !sess.conn.Client().Latest().HasAny() {
+func (h *handler) witnessHint() witness.Hint {
+	node := h.s.store.Witness
+	if node == nil || !h.conn.Client().Latest().HasAny() {
 		return witness.Hint{}
 	}
 	hint := witness.Hint{Proof: node.Proof(), QuorumCheckTime: node.QuorumCheckTime()}
-	if sess.s.readsPerSecond()*hint.QuorumCheckTime.Seconds() > maxReadsPerCheck {
+	if h.s.readsPerSecond()*hint.QuorumCheckTime.Seconds() > maxReadsPerCheck {
 		hint.QuorumCheckTime = 0
 	}
 	return hint
