@@ -21,9 +21,14 @@ func TestLikeRedis(t *testing.T) {
 	}
 }
 
-func likeRedis(t *testing.T, file, password string) {
+// documentedDifferences returns the page that must mention each intended difference from redis-server.
+func documentedDifferences(t *testing.T) string {
 	docs, err := os.ReadFile(testutil.SourcePath("docs/reference/differences.md"))
 	testutil.OK(t, err)
+	return string(docs)
+}
+
+func likeRedis(t *testing.T, file, password string) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
 	// Test with three kinds of store: in-memory, blocking and asynchronous.
@@ -32,8 +37,11 @@ func likeRedis(t *testing.T, file, password string) {
 		_, addr := startAt(t, resp.Config{Store: s, AllowFlush: true, Password: password}, "unix")
 		ours = append(ours, fronttest.Redis(addr, password, false), fronttest.Redis(addr, password, true))
 	}
-	fronttest.Compare(t, file, string(docs), fronttest.RealRedis(t, password), ours...)
+	fronttest.Compare(t, file, documentedDifferences(t), fronttest.RealRedis(t, password), ours...)
 }
+
+// notInRedis70 lists the commands of this server that redis-server 7.0 does not have.
+var notInRedis70 = []string{"client|setinfo", "sentinel|failover", "waitaof"}
 
 // TestCategories checks that each ACL category contains the same commands as in redis-server, among the commands that
 // this server supports.
@@ -50,12 +58,17 @@ func TestCategories(t *testing.T) {
 		})
 		slices.Sort(want)
 		got := slices.DeleteFunc(list(ours, "ACL", "CAT", category), func(name string) bool {
-			// Ignore the HELP subcommands, and the commands that redis-server 7.0 does not have.
-			return strings.HasSuffix(name, "|help") || name == "client|setinfo" || name == "waitaof" ||
-				name == "sentinel|failover"
+			return strings.HasSuffix(name, "|help") || slices.Contains(notInRedis70, name)
 		})
 		if !slices.Equal(got, want) {
-			t.Errorf("category %s: got\n%s\nwant\n%s", category, got, want)
+			t.Errorf("category %s differs from redis-server's sorted list: extra commands %q, missing commands %q. "+
+				"If Redis 7.0 lacks a command, add it to notInRedis70. Otherwise correct the command's categories.",
+				category, namesNotIn(got, want), namesNotIn(want, got))
 		}
 	}
+}
+
+// namesNotIn returns the elements of names that others does not contain.
+func namesNotIn(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
 }

@@ -103,7 +103,7 @@ func TestNotificationsLikeRedis(t *testing.T) {
 			}
 		}
 		memory, blocking := startWith(t, nil), startWith(t, newSlowFeed(t))
-		fronttest.Compare(t, notificationsFile, "", theirs, notified(memory, memory, false),
+		fronttest.Compare(t, notificationsFile, documentedDifferences(t), theirs, notified(memory, memory, false),
 			notified(blocking, blocking, true))
 	})
 }
@@ -118,7 +118,8 @@ func TestNotificationsFromAnotherNode(t *testing.T) {
 		c.Newest()
 		n1, n2 := startWith(t, c.Nodes["n1"].Store), startWith(t, c.Nodes["n2"].Store)
 		var unrecorded fronttest.Partner
-		fronttest.Compare(t, notificationsFile, "", unrecorded, notified(n1, n2, false), notified(n2, n1, true))
+		fronttest.Compare(t, notificationsFile, documentedDifferences(t), unrecorded, notified(n1, n2, false),
+			notified(n2, n1, true))
 	})
 }
 

@@ -33,9 +33,26 @@
 // of them are keys. The declared keys are prefetched in one batch before the handler runs. The handler may read other
 // keys, but more slowly.
 //
-// The tests are in package resp, because they send commands to a server. Add a test case for the command to
-// internal/e2e/limits, and for a write also to wire/resp/testdata/notifications.txt. Then regenerate
-// docs/reference/redis-commands.md:
+// # How to test a command
 //
-//	go test ./wire/resp -run TestCommandsPage -update-commands
+// The tests are in package resp, because they send commands to a server. Most are conversations, whose expected results
+// are recorded from redis-server 7.0.15; fronttest.Conversation describes their format. Add a conversation with only
+// its name and its requests to wire/resp/testdata/commands.txt. For a write, add one to notifications.txt too. Then
+// record the results, and review them with git diff:
+//
+//	go test ./wire/resp -run 'TestLikeRedis|TestNotificationsLikeRedis' -record
+//
+// A test in Go starts a server with start, connects with dialSync, and sends commands with the method do.
+//
+// Finally, add a case for the command to internal/e2e/limits, and run "make reference" to regenerate
+// docs/reference/redis-commands.md.
+//
+// # A command that Redis 7.0 lacks
+//
+// The tests expect the behavior of Redis 7.0, so take these steps before you record:
+//
+//  1. Add the command's name to notInRedis70, in wire/resp/compat_test.go.
+//  2. Mention the command in docs/reference/differences.md.
+//  3. End each of its conversations with a line of the form "! TEXT", where TEXT is a quotation from that mention. The
+//     flag -record then stores this server's own results as the expected results, so check them with care.
 package command
