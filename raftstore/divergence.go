@@ -15,11 +15,21 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Verification is the result of [Store.Verify]. It holds the log index at which the members were compared, and a
-// VerifiedMember for each member. Its OK field is true if all members were verified and have the same data.
+// A Verification is the result of [Store.Verify]. It has these fields:
+//
+//	OK      bool             // whether all members were verified and have the same data
+//	Index   uint64           // the Raft log index at which the members were compared
+//	Members []VerifiedMember // the result for each member
 type Verification = divergence.Report
 
-// A VerifiedMember is the result of [Store.Verify] for one member.
+// A VerifiedMember is the result of [Store.Verify] for one member. It has these fields:
+//
+//   - Name is the member's name.
+//   - Verdict is the result, such as [VerdictAgrees] or [VerdictDiffers].
+//   - Items is the number of its sessions and records, including internal records.
+//   - Digest is a hash of its data, which is comparable only within one Verification.
+//   - Error says why the member could not be verified.
+//   - FileChecked is true if its state file has passed the checks of a startup.
 type VerifiedMember = divergence.MemberReport
 
 // The values of VerifiedMember.Verdict.

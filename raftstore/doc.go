@@ -7,6 +7,20 @@
 // A Store holds two kinds of data. A session is an entry of distcache's own protocol; see [Store.Add] and [Store.Get].
 // A record is a key of the Redis or memcached protocol; see [Store.Put] and [Store.Load].
 //
+// # What a program needs
+//
+// A program that embeds a node needs only a few names from this package:
+//
+//   - [Config], [Open] and [Store.Close] start and stop the node. [Node] and [Certificates] configure a cluster.
+//   - [Store.Add], [Store.Get], [Store.Remove] and [Store.Have] use sessions.
+//   - [Store.Put], [Store.Load] and [Store.Erase] use records, and [Store.Read] and [Store.Commit] run transactions.
+//   - [Store.Ready] says whether the node can serve. [Store.Done] and [Store.Err] say when and why it has stopped.
+//   - [Store.Join] and [Store.Leave] change the membership, and [Store.Stepdown] prepares a shutdown.
+//
+// Most other names implement the commands of dc_admin, or optional interfaces that the servers call. Some serve only
+// this module's own programs, such as [Store.AccessGuard], [Store.ClusterInfo], [Store.Topology], [Store.SetRecent] and
+// [DirectoriesLost]. They stay compatible, but other programs can ignore them.
+//
 // # Starting a cluster
 //
 // A standalone node needs only a directory, and opens no port:
@@ -24,6 +38,8 @@
 // with the same ID, and the write is applied only once (client sessions; Raft thesis, section 6.3).
 //
 // A write that fails with [wire.Disconnected] has an unknown outcome: it may still be applied.
+//
+// To follow a write through the source code, from Add to bbolt, start at sessions.go.
 //
 // # Reads
 //

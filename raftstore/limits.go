@@ -13,7 +13,18 @@ import (
 // clients flush the database, and needs cluster level 14.
 type Limit = dblimit.Limit
 
-// Databases lists the usage and the [Limit] of each database that is in use.
+// Databases is a slice with one element for each database that is in use. An element embeds the database's [Limit], and
+// has these fields:
+//
+//	DB       uint8   // the database's number
+//	Keys     int64   // the number of keys
+//	Bytes    int64   // the total size of keys and values
+//	Full     float64 // the used fraction of the tightest limit, or 0 if there is no limit
+//	Spared   float64 // the fraction of a limit that collections without a TTL use, or 0 if Keep is set
+//	Evicted  uint64  // the number of keys evicted since this node started
+//	Evicting string  // the cause and the remedy, if evictions of the last ten minutes call for a warning
+//	Refused  uint64  // the number of writes that a limit has refused since this node started
+//	Refusing string  // the reason, if a limit has refused a write in the last minute
 type Databases = dblimit.Databases
 
 // Databases is like the field of [Status], but sees all writes that were acknowledged before the call.

@@ -17,5 +17,8 @@ const (
 func ParseLogKind(s string) (LogKind, error) { return raftlog.ParseKind(s) }
 
 // A LogKindError reports that the Raft log in the data directory is not of the kind in Config.RaftLog. It matches
-// ErrForeign. Either change Config.RaftLog, or convert the log with ConvertLog.
+// ErrForeign. Either change Config.RaftLog, or convert the log with ConvertLog. The error has these fields:
+//
+//	Dir  string  // the data directory
+//	Kind LogKind // the kind of the existing log
 type LogKindError = raftlog.OtherKindError

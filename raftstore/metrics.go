@@ -45,8 +45,10 @@ type Metrics struct {
 	Clocks []ClockOffset
 }
 
-// A ClockOffset is how far a member's wall clock is ahead of the median of the voters' clocks. It is negative if the
-// clock is behind.
+// A ClockOffset is how far a member's wall clock is ahead of the median of the voters' clocks. It has these fields:
+//
+//	Node   string        // the member's name
+//	Offset time.Duration // negative if the member's clock is behind
 type ClockOffset = logtime.Offset
 
 // A Histogram counts values in buckets. Buckets[i] counts the values above Bounds[i-1] and up to Bounds[i]. There is

@@ -51,7 +51,14 @@ func (c Config) CheckNode() error {
 	return err
 }
 
-// A Conversion is the result of ConvertLog.
+// A Conversion is the result of [ConvertLog]. It has these fields:
+//
+//	From, To    LogKind // the kinds of the Raft log before and after the conversion
+//	Done        bool    // false if the log already was of the requested kind
+//	Entries     uint64  // the number of entries copied
+//	First, Last uint64  // the indexes of the first and the last entry copied
+//	Bytes       int64   // the total size of the copied entries' data
+//	Term        uint64  // the node's current Raft term
 type Conversion = raftlog.Conversion
 
 // ConvertLog converts the Raft log of the stopped node in dir to the kind to. It is safe to interrupt, even by a crash:

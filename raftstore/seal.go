@@ -95,7 +95,12 @@ func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 // generation of keys). A new ring is used for encryption once all members have it.
 func (s *Store) ReloadSeal() error { return s.sealing.Reload() }
 
-// A SealRing describes one key ring in a key file. It contains no secrets.
+// A SealRing describes one key ring in a key file. It contains no secrets, and has these fields:
+//
+//   - ID identifies the ring. Pass ID.String() to [DropSealRing].
+//   - Fingerprint identifies the ring's keys without revealing them.
+//   - Epoch is the duration of the ring's epochs (key periods).
+//   - Until is the time at which the current epoch ends.
 type SealRing = seal.RingInfo
 
 // CreateSealKey creates a key file for Config.Seal at path. The file holds one key ring, whose key rotates once per

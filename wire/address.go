@@ -22,6 +22,8 @@ import (
 // The prefix is case-insensitive. Every call of Listen or Dial resolves the host name again, so a client that
 // reconnects finds a server that has moved. (The original C tools resolve the name once, when they parse the address.)
 //
+// [ParseAddress] requires the prefix, although the flags of the programs also accept a plain host:port.
+//
 // Addresses are comparable. The zero Address means that no address is set.
 type Address struct {
 	kind  uint8  // index of the address's prefix, such as IP or UNIX, in the table of prefixes

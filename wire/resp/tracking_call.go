@@ -152,7 +152,7 @@ func (c *call) noteWrites() {
 	c.Written = nil
 }
 
-// savepoint returns the argument with which rollBack forgets the writes that are recorded from now on.
+// savepoint returns the number of writes recorded so far. Pass that number to rollBack to discard all later writes.
 func (t *trackedCall) savepoint() int {
 	if t == nil {
 		return 0

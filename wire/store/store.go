@@ -7,7 +7,7 @@
 //
 // [Memory] is a store that lives in one process. Package raftstore provides a durable, replicated store, and package
 // proxy provides a store that forwards requests to remote servers. To write your own, implement the four methods of
-// Store. To wrap another store, see [Func].
+// Store. The comment of [Store] also explains how to wrap another store.
 //
 // Servers detect these optional interfaces and use them if present:
 //
@@ -51,8 +51,12 @@ import (
 // Ownership: the caller owns id and data, so a store must copy them if it keeps them after it returns. The caller may
 // keep the slice that Get returns, so the store must not reuse it. The caller must not modify that slice.
 //
-// To wrap a store, use [Func] instead of embedding the store in a struct. Embedding also promotes the methods of
-// optional interfaces, such as [AsyncStore.Start], and the server would call those and bypass your overrides.
+// To wrap a store, embed the interfaces [Wide] and [Feed] in a struct, and override the methods that you need, as the
+// example WrapStore of package resp does. Such a wrapper keeps collections and atomic transactions. A [Func] loses
+// both, so use a Func only for sessions and memcached clients.
+//
+// Do not embed a concrete type, such as *raftstore.Store. That also promotes the methods of other optional interfaces,
+// such as [Batcher], and the server would call those methods and bypass your overrides.
 //
 // Give a wrapper the method "Unwrap() Store", which returns the wrapped store. The server then finds a node's access
 // rules, cluster ID and members, and still sends all requests to the wrapper. Without that method, a node that has

@@ -50,8 +50,9 @@ func (k Keyspace) Read(ctx context.Context, names []store.Name, how store.How) (
 	return records, nil
 }
 
-// refusal returns the error to report for a valid request that failed with err. A server that does not know wide
-// requests takes them for invalid ones; refusal reports that as UnknownRequest.
+// refusal returns the error to report for a valid request that failed with err. The parameter wide says whether the
+// request needs a feature of [store.Wide], such as a long key. An older server rejects such a request as malformed.
+// refusal then returns UnknownRequest, which tells the caller that the server lacks the feature.
 func refusal(err error, wide bool) error {
 	if wide && (err == wire.Corrupt || err == wire.IDRange || err == wire.TimeoutRange) {
 		return wire.UnknownRequest

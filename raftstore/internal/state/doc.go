@@ -49,8 +49,8 @@
 //
 // # Durability
 //
-// Apply changes only memory. A background flusher writes all changes since the last flush, together with the applied
-// index, in one fsynced transaction (flush.go). The Raft log serves as the write-ahead log: after a crash the state
-// file is consistent as of its applied index, and Raft replays the rest. Apply skips entries that the file already
-// contains.
+// Apply changes only memory (apply.go). A background flusher writes all changes since the last flush, together with the
+// applied index, in one fsynced transaction (flush.go). The Raft log serves as the write-ahead log: after a crash the
+// state file is consistent as of its applied index, and Raft replays the rest. Apply skips entries that the file
+// already contains.
 package state

@@ -28,8 +28,11 @@ func (s *Sealer) WrongKey(m *state.Machine) (why string, certain bool) {
 	return "", true
 }
 
-// wrongKey returns a description of the mismatch if own, the rings of the node self, are the wrong ones, and otherwise
-// "". items holds the number of the node's items per ring ID.
+// wrongKey checks whether the node named self has the wrong key file. It returns a description of the mismatch, or ""
+// if it finds none. own lists the node's key rings, and items counts the node's items per ring ID.
+//
+// The key file is right if a majority of the voters shares one of its rings. Otherwise it is wrong if a member with
+// incompatible rings either has the majority's ring, or can decrypt more of the node's items than the node can.
 func (v *memberKeys) wrongKey(self string, own ringSet, items map[string]int) string {
 	if !v.seals || slices.ContainsFunc(own, func(r string) bool { return 2*(v.countWithRing(r, true)+1) > v.voters }) {
 		return ""

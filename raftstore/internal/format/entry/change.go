@@ -42,7 +42,8 @@ func (p *Part) Schedule() (ring seal.RingID, epoch uint64) {
 	return seal.RingID(p.Value), binary.BigEndian.Uint64(p.Value[len(ring):])
 }
 
-// isValidTouch reports whether p, a wire.DoTouch part, has the Value that its field Sealed calls for.
+// isValidTouch reports whether p, a wire.DoTouch part, has a valid Value. If p is not sealed, the Value must be empty.
+// If p is sealed, the Value must name a key ring and a valid epoch length; see EncodeSchedule.
 func (p *Part) isValidTouch() bool {
 	if !p.Sealed || len(p.Value) != scheduleSize {
 		return !p.Sealed && len(p.Value) == 0
