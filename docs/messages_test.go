@@ -65,7 +65,11 @@ func TestQuotedMessagesExist(t *testing.T) {
 	}
 	total := 0
 	for _, guide := range guides(t) {
-		for _, quote := range quotesIn(read(t, guide)) {
+		text := read(t, guide)
+		if strings.Contains(text, "<!-- Generated from docs/man/") {
+			continue // The code spans of a manual page are mostly the syntax of commands.
+		}
+		for _, quote := range quotesIn(text) {
 			total++
 			if !source.produce(quote, false) {
 				t.Errorf("%s quotes %q, which is not in the source. Write … for a part that varies. If this is not "+

@@ -20,15 +20,8 @@ import (
 // adminTimeout limits the duration of a request to the admin HTTP server.
 const adminTimeout = 5 * time.Second
 
-// newAdmin returns the admin HTTP server. The server is read-only and accepts any Host header. Its routes are:
-//
-//	GET /             the status page
-//	GET /v1/status    the state of the servers and ticket key files
-//	GET /v1/overview  the data for the status page
-//	GET /v1/figures   load statistics
-//	GET /metrics      Prometheus metrics
-//	GET /healthz      200 while the proxy is alive
-//	GET /readyz       200 while the active server is ready
+// newAdmin returns the admin HTTP server. The server is read-only and accepts any Host header. Its routes are listed in
+// docs/reference/admin-api.md.
 func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	upstream.Add(reg, s.proxy.Status)
 	if source := s.opts.tls.Source(); source != nil {

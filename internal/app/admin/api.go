@@ -1,40 +1,7 @@
 // Package admin implements the HTTP and JSON API through which an operator manages a running node. The API has its own
 // listener, separate from the client port. dc_server runs a [Server], and dc_admin uses a [Client].
 //
-// The routes, with their request fields and responses, are:
-//
-//	GET  /v1/status                              raftstore.Status
-//	GET  /v1/members                             list of raftstore.Member
-//	GET  /v1/overview                            Overview
-//	GET  /v1/history                             History
-//	POST /v1/join      {"peers", "discard"}      {}
-//	POST /v1/leave     {}                        {}
-//	POST /v1/remove    {"name", "force"}         {}
-//	POST /v1/transfer  {"name"}                  {}
-//	POST /v1/grant     {"name"}                  {}
-//	POST /v1/terminating  {}                     {}
-//	POST /v1/compact   {}                        raftstore.Compacted
-//	POST /v1/verify    {}                        raftstore.Verification
-//	POST /v1/flush     {"records"}               {"dropped"}
-//	POST /v1/session   {"id", "data"}            raftstore.Session
-//	POST /v1/sessions  {"prefix", "limit", "data"}  SessionList
-//	POST /v1/end       {"id"}                    {}
-//	POST /v1/backup    {"salvage": BOOL}         the bytes of a backup
-//	POST /v1/restore?discard=BOOL  the backup    raftstore.Restored
-//	POST /v1/records         {"db", "prefix", "limit"}  RecordList
-//	POST /v1/records/get     {"db", "key", "data"}  Record
-//	POST /v1/records/delete  {"db", "key"}       {}
-//	POST /v1/watch           WatchRequest        a stream of EventBatch, one per line
-//	POST /v1/tickets         {"name"}            list of TicketSet; all sets if name is empty
-//	POST /v1/tickets/create  {"name", "every_seconds", "life_seconds"}  {}
-//	POST /v1/tickets/rotate  {"name", "drop_old"}  {}
-//	POST /v1/tickets/delete  {"name"}            {}
-//
-// A failed request gets an HTTP status of 400 or above and the body {"error", "hint"}.
-//
-// A client on a Unix socket may use every route; the socket's file mode, 0600, provides the authentication. With TLS,
-// the role in the client's certificate determines its access. Plain TCP has no authentication, so only the GET routes
-// are served there.
+// The file docs/reference/admin-api.md lists the routes, with their roles, requests and responses.
 package admin
 
 import (
