@@ -34,6 +34,7 @@ var notMessages = []string{
 	"appendfsync always", "bind … ssl crt",
 	"child pid … exit signal",                        // Apache httpd
 	"node.json is not readable as a node's identity", // version 0.1.0
+	"ERR no answer from the store",                   // version 0.2.0
 }
 
 const (
