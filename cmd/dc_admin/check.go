@@ -36,7 +36,8 @@ It also warns of what the clients of all nodes and their proxies suffer. These w
 the exit status 0:
 
   keys, a cache's tags or TLS sessions that were evicted in the last ten minutes
-  requests or connections that were refused, and clients that were disconnected, in that time
+  requests or connections that were refused in that time
+  clients that were disconnected in that time
   requests that are failing
   a client's certificate that is about to expire
   a memory limit that is too low for -sessions

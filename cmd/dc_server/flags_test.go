@@ -336,7 +336,7 @@ func TestExamples(t *testing.T) {
 		testutil.OK(t, os.WriteFile(file, []byte(settings), 0o600))
 		examples = append(examples, []string{"-config", file})
 	}
-	if len(examples) != 9 {
+	if len(examples) != 10 {
 		t.Errorf("there are %d examples: %q", len(examples), examples)
 	}
 	for _, args := range examples {
