@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -45,16 +46,25 @@ func (p *Process) Start() error {
 	cmd.Env = append(filterEnv(os.Environ()), p.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = dieWithParent()
-	if err := cmd.Start(); err != nil {
+	started := make(chan error)
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		// The child dies with the thread that starts it. Reserve that thread, so that no other goroutine can end it.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			cmd.Wait()
+		}
+	}()
+	if err := <-started; err != nil {
 		return err
 	}
 	p.cmd = cmd
 	p.log = log
-	p.exited = make(chan struct{})
-	go func(done chan struct{}) {
-		cmd.Wait()
-		close(done)
-	}(p.exited)
+	p.exited = exited
 	return nil
 }
 
