@@ -81,7 +81,7 @@ func (r *Replica) WitnessProof() witness.Proof {
 // AcceptsWitness reports whether the leader may serve a read without a quorum check, because the proxy that has sent
 // the read confirms p with a follower.
 //
-// The leader must also have heard from a quorum recently, although consistency does not depend on that. A leader that
+// A quorum must also have responded to the leader recently, although consistency does not depend on that. A leader that
 // cannot commit would otherwise look healthy to the proxy, and delay its failover.
 func (r *Replica) AcceptsWitness(p witness.Proof) bool {
 	if p.IsZero() || !r.hasRecentQuorum() {
