@@ -307,7 +307,7 @@ func (s *sim) run() {
 		}
 		clients.Go(func() { s.history.client(ctx, i+1) })
 	}
-	if !s.noClients && s.proxies == nil {
+	if s.hasQuietReader() {
 		clients.Go(func() { s.history.quietReader(ctx) })
 	}
 	// The bank-account clients call the nodes directly, and a size limit could evict their accounts.

@@ -12,6 +12,12 @@ import (
 
 const simQuietProxy = "quiet-proxy"
 
+// hasQuietReader reports whether this run has a fault that deposes a leader without its knowledge. In other runs, the
+// reader's proxy would only cost time.
+func (s *sim) hasQuietReader() bool {
+	return s.proxies == nil && (s.hasFault("depose") || s.hasFault("lease"))
+}
+
 // quietReader reads the sessions of the other clients until ctx is done, and records the calls in the history. It is
 // the only client of its proxy, and never waits for a write. So its reads have a witness (see package witness), and
 // keep arriving at a leader that has been deposed. The other proxies are mostly too busy to use a witness.
@@ -26,9 +32,7 @@ func (h *clientHistory) quietReader(ctx context.Context) {
 	defer p.Close()
 	for i := 0; ctx.Err() == nil; i++ {
 		s.think(2 * time.Millisecond)
-		h.mu.Lock()
-		id := h.slots[i%len(h.slots)]
-		h.mu.Unlock()
+		id := h.idForSlot(i % simIDs)
 		if isRecord(id) {
 			continue
 		}
