@@ -44,7 +44,6 @@ var (
 
 	hitPercent   = &outcome{name: "hit-percent", higherIsBetter: true, margin: margin{absolute: 3}}
 	pagesRefused = &outcome{name: "pages-refused", margin: keyMargin}
-	tagsRefused  = &outcome{name: "tags-refused", margin: keyMargin}
 	pagesStale   = &outcome{name: "pages-stale", margin: keyMargin}
 	pageLogBytes = &outcome{name: "log-bytes-per-page", margin: logMargin}
 
@@ -69,7 +68,7 @@ var outcomes = []*outcome{
 	loginsLost, loginsRefused, visitsRefused, locksLost, locksRefused,
 	activeLost, idleLost, botsRefused, sessionsLost, sessionsRefused,
 	jobsLost, jobsRepeated, jobsRefused, jobsTaken, resultsLost, resultsRefused,
-	hitPercent, pagesRefused, tagsRefused, pagesStale, timeWentBack, scriptsRefused,
+	hitPercent, pagesRefused, pagesStale, timeWentBack, scriptsRefused,
 	loginLogBytes, visitLogBytes, pageLogBytes, scriptLogBytes, jobLogBytes,
 	errorCount, leaderChanges,
 }

@@ -65,7 +65,10 @@ func (s *site) browse(active []string) map[string]bool {
 			missing := c.lookUpPages(keys)
 			hits += len(keys) - len(missing)
 			if s.has(tags) && !c.tagPages(i%tagCount, missing) {
-				continue // A page without its tag could never be invalidated.
+				// A page without its tag could never be invalidated, so it is not stored. Count it as refused, because
+				// in a full store chance decides whether the tag or the page is the first write to fail.
+				s.add(pagesRefused, float64(len(missing)))
+				continue
 			}
 			for _, key := range c.storePages(missing, content) {
 				stored[key] = true
@@ -109,7 +112,7 @@ func (c *client) tagPages(tag int, keys []string) bool {
 		return true
 	}
 	add := append([]string{"SADD", fmt.Sprint("tag:", tag)}, keys...)
-	return c.write(tagsRefused, operation{add})[0].err == nil
+	return c.write(pagesRefused, operation{add})[0].err == nil
 }
 
 // countStale counts the stored pages that still exist but are in no tag's set, and so can no longer be invalidated.
