@@ -29,6 +29,7 @@ var (
 	fifth   = releases.All[4].Commit
 	sixth   = releases.All[5].Commit
 	seventh = releases.All[6].Commit
+	eighth  = releases.All[7].Commit
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
@@ -66,7 +67,8 @@ func TestUpgrades(t *testing.T) {
 		})
 	}
 	// These releases have the current level, so their nodes can still join and open the data.
-	for _, release := range []struct{ name, commit string }{{"sixth", sixth}, {"seventh", seventh}} {
+	sameLevel := []struct{ name, commit string }{{"sixth", sixth}, {"seventh", seventh}, {"eighth", eighth}}
+	for _, release := range sameLevel {
 		t.Run(release.name+" to now", func(t *testing.T) {
 			before := build(t, sourceOf(t, release.commit), release.commit)
 			t.Run("bolt", func(t *testing.T) { checkRollback(before, upgrade(t, before, now, "bolt", false)) })

@@ -26,6 +26,7 @@ var All = []Release{
 	{"0.5.0", "3c4219ba"},
 	{"0.6.0", "3b5ff025"},
 	{"0.7.0", "54634afc"},
+	{"0.8.0", "9451087e"},
 }
 
 // Last returns the newest release.
