@@ -147,8 +147,8 @@ func (n *Node) mayLead(id serverid.ID, command any) bool {
 // the transport that the request has been handled.
 //
 // Raft normally refuses to vote until it has gone a heartbeat timeout without a leader. It makes an exception for a
-// leadership transfer. So if this node knows that the leader's process has died, admitsVote marks the request as a
-// transfer, and Raft votes immediately.
+// leadership transfer. So if this node knows that the leader is gone, admitsVote marks the request as a transfer,
+// and Raft votes immediately.
 func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest) bool {
 	switch {
 	case n.Voter(from):
@@ -257,7 +257,7 @@ func (n *Node) preVotes(ctx context.Context) bool {
 		asked++
 		go func() { // The goroutine exits at the latest when the transport times out.
 			var resp raft.RequestPreVoteResponse
-			err := n.transport.RequestPreVote(raft.ServerID(m.ID), raft.ServerAddress(m.Address), req, &resp)
+			err := n.requestPreVote(raft.ServerID(m.ID), raft.ServerAddress(m.Address), req, &resp)
 			if err != nil || !resp.Granted {
 				answers <- ""
 				return

@@ -16,8 +16,9 @@ import (
 
 // Fast failover
 //
-// A leader that stops sending heartbeats is replaced after at least Options.Heartbeat. A leader whose process has died
-// is replaced immediately: its connection breaks, and its machine refuses new connections.
+// A leader whose process has died is replaced immediately: its connection breaks, and its machine refuses new
+// connections. A silent leader is replaced in the same way, a little after Options.Heartbeat (see silence.go). In both
+// cases, the leader is called "gone".
 //
 //  1. One node's observation is not enough, because a firewall can also refuse connections. The node first runs a
 //     pre-vote (Raft thesis, section 9.6). Each voter checks the leader itself, and refuses while the leader is alive.
@@ -35,7 +36,7 @@ const (
 	// campaignStagger is the delay between successive voters' attempts to replace a dead leader, so that they do not
 	// split the vote. It is also the unit of the delay between retries.
 	campaignStagger = 50 * time.Millisecond
-	// leaderRedial is the pause after a failed attempt to connect to the leader.
+	// leaderRedial is the pause after a failed attempt to connect to the leader, and after a refused pre-vote.
 	leaderRedial = 20 * time.Millisecond
 	// preVoteTimeout is the time limit for one round of pre-votes.
 	preVoteTimeout = 500 * time.Millisecond
@@ -44,11 +45,12 @@ const (
 	leaderProbeTimeout = 100 * time.Millisecond
 )
 
-// leaderHealth tracks whether the leader's process has died, and this node's recent campaigns and votes. It keeps
-// candidates from competing with each other.
+// leaderHealth tracks whether the leader is gone, and this node's recent campaigns and votes. It keeps candidates
+// from competing with each other.
 type leaderHealth struct {
-	mu   sync.Mutex
-	gone serverid.ID // gone is the leader whose process is known to have died, or "".
+	mu    sync.Mutex
+	gone  serverid.ID // gone is the leader that has died or fallen silent, or "".
+	heard time.Time   // heard is when a leader's request last arrived.
 	// skip wakes the goroutine that is waiting to start an election, so that it starts at once. Normally each voter
 	// waits for a different time, to avoid a split vote. The channel is buffered, so that an early signal is not lost.
 	skip        chan struct{}
@@ -60,7 +62,7 @@ type leaderHealth struct {
 	chosen  time.Time   // chosen is when choice was set.
 }
 
-// markDead records that the process of the leader id has died.
+// markDead records that the leader id has died or fallen silent.
 func (h *leaderHealth) markDead(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,12 +73,20 @@ func (h *leaderHealth) markDead(id serverid.ID) {
 func (h *leaderHealth) markAlive(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.heard = time.Now()
 	if h.gone == id {
 		h.gone = ""
 	}
 }
 
-// isGone reports whether the process of the leader id is known to have died.
+// silence returns the time since a leader's last request.
+func (h *leaderHealth) silence() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Since(h.heard)
+}
+
+// isGone reports whether the leader id has died or fallen silent.
 func (h *leaderHealth) isGone(id serverid.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,6 +129,9 @@ func (h *leaderHealth) mayVote(id serverid.ID, now time.Time, window time.Durati
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.granted = now
+	if h.gone == id { // The former leader is back.
+		h.gone = ""
+	}
 	if h.choice == "" || now.Sub(h.chosen) >= window {
 		h.choice, h.chosen = id, now
 	}
@@ -208,7 +221,7 @@ func (t electionTransport) RequestPreVote(id raft.ServerID, address raft.ServerA
 	}
 	began := time.Now()
 	t.node.health.noteCampaign(began)
-	err := t.Transport.RequestPreVote(id, address, req, resp)
+	err := t.node.requestPreVote(id, address, req, resp)
 	if err == nil && t.node.health.yieldedSince(began) {
 		resp.Granted = false
 	}
@@ -300,6 +313,10 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 		return
 	}
 	n.health.markDead(gone)
+	if !n.replacing.CompareAndSwap(false, true) {
+		return
+	}
+	defer n.replacing.Store(false)
 	pause := time.Duration(turn) * n.opts.Timing.Stagger
 	for {
 		if pause > 0 {

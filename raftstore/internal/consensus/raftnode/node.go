@@ -126,6 +126,8 @@ type Node struct {
 	health   leaderHealth
 	pace     electionPace
 	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
+	// replacing is set while replaceLeader runs, because a leader can fall silent and then die.
+	replacing atomic.Bool
 	// newest is the leader with the highest term that has sent this node a request.
 	newest atomic.Pointer[newLeader]
 	// conflict is the latest leader request that contradicted an applied entry (see Conflict).
@@ -181,6 +183,8 @@ func Start(opts Options) (*Node, error) {
 	n.wg.Go(func() { n.trim(opts.Snapshots.Newest()) })
 	if opts.Layer != nil && opts.Connect != nil {
 		n.wg.Go(n.watchLeader)
+		n.wg.Go(n.watchSilence)
+		n.wg.Go(n.watchLease)
 	}
 	return n, nil
 }

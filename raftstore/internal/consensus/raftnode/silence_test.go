@@ -1,0 +1,106 @@
+package raftnode_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+)
+
+// The tests in this file run on the fake clock, where elapsed time is exact.
+
+// A stallingCluster is a cluster with the default heartbeat timeout, in which each node's traffic can be held up.
+type stallingCluster struct {
+	*testcluster.Cluster
+	stalls sync.Map // stalls maps a node's peer address to the end of its stall; see stallingNetwork.until.
+}
+
+func startStallingCluster(t *testing.T, size int) *stallingCluster {
+	c := new(stallingCluster)
+	c.Cluster = testcluster.Start(t, size, func(cfg *raftstore.Config) {
+		cfg.Heartbeat = rafttest.IdleHeartbeatTimeout
+		cfg.Network = stallingTargets{stallingNetwork{cfg.Network, c.stallOf(cfg.Peer)}, c}
+	})
+	return c
+}
+
+func (c *stallingCluster) stallOf(address string) *atomic.Int64 {
+	until, _ := c.stalls.LoadOrStore(address, new(atomic.Int64))
+	return until.(*atomic.Int64)
+}
+
+// stallingTargets is a Network that sends nothing to a node during that node's stall.
+type stallingTargets struct {
+	raftstore.Network
+	cluster *stallingCluster
+}
+
+func (n stallingTargets) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return stallingNetwork{n.Network, n.cluster.stallOf(address)}.Dial(ctx, address)
+}
+
+// stall holds up the requests from and to n for the duration d. It returns how long a write through another node takes.
+// It returns only when the cluster has had time to recover.
+func (c *stallingCluster) stall(t *testing.T, n *testcluster.Node, d time.Duration, session int) time.Duration {
+	began := time.Now()
+	c.stallOf(n.Config.Peer).Store(began.Add(d).UnixNano())
+	rafttest.Add(t, c.Others(n)[0].Store, session)
+	took := time.Since(began)
+	<-time.After(time.Until(began.Add(d + time.Second)))
+	return took
+}
+
+// TestSilentLeaderIsReplaced checks that a leader whose connections stay open is replaced soon after the heartbeat
+// timeout. It repeats the failover, because Raft's own random timer interferes with only some of the elections.
+func TestSilentLeaderIsReplaced(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			testutil.Bubble(t, func(t *testing.T) {
+				c := startStallingCluster(t, size)
+				for i := range 10 {
+					if took := c.stall(t, c.Leader(), time.Second, i); took > 900*time.Millisecond {
+						t.Errorf("failover %d took %v", i+1, took)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestLeaderReturnsAfterItsLease checks stalls that end just after the leader has stepped down. Its delayed heartbeats
+// then reach the followers, which would wait for another heartbeat timeout.
+func TestLeaderReturnsAfterItsLease(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startStallingCluster(t, 3)
+		for i := range 12 {
+			stall := rafttest.IdleHeartbeatTimeout + time.Duration(i)*11*time.Millisecond
+			if took := c.stall(t, c.Leader(), stall, i); took > 900*time.Millisecond {
+				t.Errorf("a stall of %v delayed a write by %v", stall, took)
+			}
+		}
+	})
+}
+
+// TestStalledFollowerCausesNoElection checks that one voter's observation of silence does not depose the leader.
+func TestStalledFollowerCausesNoElection(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startStallingCluster(t, 3)
+		leader := c.Leader()
+		term := leader.Status().Term
+		for i := range 6 {
+			stall := rafttest.IdleHeartbeatTimeout + time.Duration(i)*100*time.Millisecond
+			c.stall(t, c.Others(leader)[i%2], stall, i)
+			if got := leader.Status().Term; got != term {
+				t.Fatalf("a follower's stall of %v raised the term from %d to %d", stall, term, got)
+			}
+		}
+	})
+}
