@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,11 @@ const (
 	redialPause = 50 * time.Millisecond
 	maxInFlight = 1 << 14
 	maxConns    = 64
+	// maxSilence is how long a peer may owe a response and send nothing, before new requests get a new connection.
+	// TCP's own timeouts miss a dead connection if a relay, such as a service mesh, acknowledges the bytes.
+	maxSilence = 10 * time.Second
+	// retirePoll is how often a replaced connection is checked for requests in flight.
+	retirePoll = time.Second
 )
 
 var (
@@ -181,12 +187,15 @@ func (p *Peers) liveOrDial(c *peerConn, to peernet.Peer) (*client.Conn, *attempt
 		return nil, nil, errs.ErrClosed
 	}
 	c.attempt, c.conn = a, nil
+	if lost != nil {
+		c.retiring = append(c.retiring, lost)
+	}
 	return nil, a, nil
 }
 
 // connect dials the peer and stores the result in a. The dial has its own timeout instead of a caller's context,
 // because several callers wait for it. The parameter lost is the previous connection to the peer, or nil; connect
-// closes it after the dial.
+// retires it after the dial.
 func (p *Peers) connect(to peernet.Peer, c *peerConn, a *attempt, lost *client.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, dialTimeout)
 	nc, name, err := peernet.DialPeer(ctx, p.network, p.security, p.self(), to)
@@ -196,7 +205,7 @@ func (p *Peers) connect(to peernet.Peer, c *peerConn, a *attempt, lost *client.C
 	}
 	c.opened(a, nc, name, err)
 	if lost != nil {
-		lost.Close()
+		c.retire(lost)
 	}
 }
 
@@ -209,6 +218,8 @@ type peerConn struct {
 	closed  bool
 	failed  time.Time // failed is when the last dial failed.
 	err     error     // err is the error of the last dial.
+	// retiring holds the replaced connections that are not closed yet.
+	retiring []*client.Conn
 }
 
 // An attempt is one dial to a peer. All callers that need the connection share it.
@@ -223,9 +234,9 @@ func (a *attempt) end(conn *client.Conn, err error) {
 	close(a.done)
 }
 
-// live returns the connection, or nil if there is none or it has failed. c.mu must be held.
+// live returns the connection, or nil if there is none, or if it has failed or is silent. c.mu must be held.
 func (c *peerConn) live() *client.Conn {
-	if c.conn == nil || c.conn.Err() != nil {
+	if c.conn == nil || c.conn.Err() != nil || c.conn.Silence() >= maxSilence {
 		return nil
 	}
 	return c.conn
@@ -253,10 +264,26 @@ func (c *peerConn) opened(a *attempt, nc net.Conn, name string, err error) {
 	a.end(c.conn, err)
 }
 
-// drop aborts the connection, or the dial in flight, with err.
+// retire closes conn, a replaced connection, once it has failed or has no request in flight. A silent connection may
+// merely carry a long request, or a large request over a slow link.
+func (c *peerConn) retire(conn *client.Conn) {
+	for conn.Err() == nil && conn.InFlight() > 0 {
+		select {
+		case <-conn.Done():
+		case <-time.After(retirePoll):
+		}
+	}
+	conn.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.retiring = slices.DeleteFunc(c.retiring, func(other *client.Conn) bool { return other == conn })
+}
+
+// drop aborts the connections and the dial in flight, with err.
 func (c *peerConn) drop(err error) {
 	c.mu.Lock()
 	conn, a := c.conn, c.attempt
+	retiring := slices.Clone(c.retiring)
 	c.attempt = nil
 	c.mu.Unlock()
 	if a != nil {
@@ -264,6 +291,9 @@ func (c *peerConn) drop(err error) {
 	}
 	if conn != nil {
 		conn.Abort(err)
+	}
+	for _, old := range retiring {
+		old.Abort(err)
 	}
 }
 

@@ -225,3 +225,47 @@ func TestPeersCloseWaits(t *testing.T) {
 	}()
 	testutil.WaitedFor(t, closed, let)
 }
+
+// TestSilentConnectionIsReplaced checks that new requests avoid a connection that accepts bytes but never responds, and
+// that a long request may still finish there.
+func TestSilentConnectionIsReplaced(t *testing.T) {
+	for name, end := range map[string]func(*Peers, context.CancelFunc){
+		"the request ends":   func(_ *Peers, cancel context.CancelFunc) { cancel() },
+		"the leader changes": func(p *Peers, _ context.CancelFunc) { p.Drop(peerAt("a")) },
+		"the node stops":     func(p *Peers, _ context.CancelFunc) { p.Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := New(&slowNetwork{}, nil, noID)
+				defer p.Close()
+				get := func() *client.Conn {
+					g := <-getAsync(p, "a", time.Second)
+					testutil.OK(t, g.err)
+					return g.conn
+				}
+				first := get()
+				time.Sleep(time.Minute)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				go p.roundTrip(ctx, peerAt("a"), OpTerm, nil)
+				time.Sleep(9 * time.Second)
+				if get() != first {
+					t.Fatal("the connection was replaced too early")
+				}
+				time.Sleep(time.Second)
+				if get() == first {
+					t.Fatal("the silent connection is still in use")
+				}
+				time.Sleep(time.Minute)
+				if err := first.Err(); err != nil {
+					t.Fatalf("the request in flight was interrupted: %v", err)
+				}
+				end(p, cancel)
+				time.Sleep(2 * time.Second)
+				if first.Err() == nil {
+					t.Error("the silent connection is still open")
+				}
+			})
+		})
+	}
+}
