@@ -44,6 +44,7 @@ type call struct {
 	// link is the server connection on which the request was sent. This field and the following fields are set each
 	// time the request is sent.
 	link      *link
+	provable  bool           // the result of isProvable
 	witnessed *witnessedRead // nil unless a follower confirms this attempt of a read; see witness.go
 	uid       uint32
 	slot      int // index of the timing wheel slot that tracks the call's deadline
@@ -97,9 +98,8 @@ func (p *Proxy) send(c *call) {
 		if c.tries > 0 && !time.Now().Before(c.deadline) {
 			break
 		}
-		l := p.current.Load()
-		if l == nil && time.Now().Before(c.deadline) && p.expectsServer() {
-			time.AfterFunc(p.timing.tick/10, func() { p.send(c) })
+		l, isWaiting := p.activeOrWait(c)
+		if isWaiting {
 			return
 		}
 		if l == nil {
@@ -167,11 +167,24 @@ func (c *call) reply(payload []byte, err error) {
 func (c *call) handleResponse(l *link, payload []byte) {
 	payload, recorded := c.cutMark(l, payload)
 	result, err := c.decode(payload)
+	if err != nil {
+		c.handleMalformed(l, err)
+		return
+	}
+	c.handleResult(l, result, recorded)
+}
+
+// handleMalformed closes the connection l, whose response to c could not be decoded, and retries c.
+func (c *call) handleMalformed(l *link, err error) {
+	l.conn.Abort(err)
+	c.p.markLost(l)
+	c.retry(err)
+}
+
+// handleResult completes or retries the call, given the result received on l. The parameter recorded says whether the
+// result of a write comes from the cluster's state machine.
+func (c *call) handleResult(l *link, result store.Result, recorded bool) {
 	switch {
-	case err != nil:
-		l.conn.Abort(err)
-		c.p.markLost(l)
-		c.retry(err)
 	case result.Err == wire.Disconnected:
 		l.bad.Add(1)
 		if client.IsRead(c.op) && c.retryElsewhere(l) {

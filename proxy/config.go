@@ -29,7 +29,8 @@ type Config struct {
 	// for its Raft leader, and uses the leader if it is in Servers too.
 	KeepOrder bool
 	// Timeout is the maximum duration of a request. The proxy also derives its failure detection times from Timeout.
-	// With the default of 3 s, it leaves an unresponsive server after about 1 s.
+	// With the default of 3 s, it leaves an unresponsive node of a cluster after about 0.7 s, and any other server
+	// after about 1 s.
 	Timeout time.Duration
 	// Retry is the maximum delay between two attempts to connect to a server.
 	Retry time.Duration
@@ -94,6 +95,8 @@ type timing struct {
 	// server.
 	silence       time.Duration
 	probeTimeout  time.Duration // how long a server has to respond to a ping or health check
+	pingTimeout   time.Duration // how long the proxy waits for a ping before it tries another connection or node
+	poll          time.Duration // time between checks whether requests that are held up can proceed
 	tick          time.Duration // time between periodic checks of a server connection
 	interval      time.Duration // time between health checks of an idle server
 	failFastAfter time.Duration // requests fail immediately once no server has been ready for this long
@@ -107,6 +110,6 @@ const (
 
 func timingFor(timeout time.Duration) timing {
 	s := min(max(timeout/6, minSilence), maxSilence)
-	return timing{silence: s, probeTimeout: s, tick: s / 5, interval: 2 * s, failFastAfter: timeout - 2*s,
-		followAfter: 20 * s}
+	return timing{silence: s, probeTimeout: s, pingTimeout: s / 4, poll: s / 50, tick: s / 5, interval: 2 * s,
+		failFastAfter: timeout - 2*s, followAfter: 20 * s}
 }

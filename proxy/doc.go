@@ -43,12 +43,14 @@
 //
 // When the connection to the active server is lost, the proxy fails over immediately. When a server has requests in
 // flight but stays silent, the proxy pings it on the existing connection and on a new connection. If neither ping gets
-// a response, the proxy fails over. If only the new connection responds, it replaces the old connection.
+// a response, the proxy fails over. If only the new connection responds, it replaces the old connection. The proxy does
+// not wait for the second ping if another node of the same cluster can take over.
 //
 // The proxy leaves a waiting server only for a server that has passed a health check since the problem began. So while
 // the whole cluster waits for an election, the proxy stays with its server and waits too. If no server has been ready
 // for about [Config.Timeout], the proxy fails fast: all requests fail immediately with Disconnected until a server
-// passes a health check. Requests also fail immediately while all servers are down.
+// passes a health check. Requests also fail immediately while all servers are down. The exception is a request for a
+// record after durable nodes have closed their connections: it waits for their restart as it would for an election.
 //
 // When a more preferred server is ready again, the proxy fails back to it, and requests in flight finish on the
 // previous server. Each time a server fails soon after a failback, the proxy waits longer before the next failback.

@@ -137,6 +137,7 @@ func (p *Proxy) drop(l *link, why error) {
 	u.state = Down
 	u.since = time.Now()
 	u.err = why
+	p.noteLoss(u, why)
 	if !p.closed {
 		u.log.Warn("lost connection to server", "error", u.err)
 		p.signalTrouble()
@@ -166,13 +167,6 @@ func (p *Proxy) stallsAgain(u *upstream) bool {
 	u.stalledAt = time.Now()
 	p.mu.Unlock()
 	return again && p.readyExcept(u) != nil
-}
-
-// expectsServer reports whether a request that has found no active server should try again shortly.
-func (p *Proxy) expectsServer() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.current.Load() != nil || p.awaitsReport()
 }
 
 // awaitsReport reports whether a connected server has not said which cluster it belongs to since the proxy lost its
@@ -206,7 +200,8 @@ func (p *Proxy) replace(old, l *link) {
 }
 
 // markSuspect records that the server at the other end of the connection l may be failing. If the proxy is using that
-// server, markSuspect also starts health checks of the other servers, to find a replacement.
+// server, or has requests in flight there, markSuspect also starts health checks of the other servers, to find a
+// replacement.
 func (p *Proxy) markSuspect(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -214,7 +209,7 @@ func (p *Proxy) markSuspect(l *link) {
 		return
 	}
 	l.u.suspectSince = time.Now()
-	if p.current.Load() == l {
+	if p.current.Load() == l || l.inFlight() > 0 {
 		p.nudgeOthers(l.u)
 	}
 }

@@ -91,6 +91,9 @@ func (u *upstream) run() {
 				failures = 0
 			}
 		}
+		if u.p.needsPromptReconnect() {
+			failures = min(failures, 1)
+		}
 		if !u.backoff(failures) {
 			return
 		}
@@ -318,13 +321,10 @@ func (w *watcher) probe() (next *link, done bool) {
 	pong := make(chan struct{}, 1)
 	_, _ = w.l.conn.Start(wire.OpHave, nil, func([]byte, error) { pong <- struct{}{} })
 
-	quick := time.NewTimer(w.p.timing.probeTimeout / 4)
-	defer quick.Stop()
-	select {
-	case <-pong:
+	quick, cancelQuick := context.WithTimeout(ctx, w.p.timing.pingTimeout)
+	defer cancelQuick()
+	if w.awaitPong(quick, pong, pinged) {
 		return nil, false
-	case <-quick.C:
-	case <-ctx.Done():
 	}
 	second := make(chan *link, 1)
 	go func() {
@@ -334,10 +334,7 @@ func (w *watcher) probe() (next *link, done bool) {
 		}
 		second <- l
 	}()
-	select {
-	case <-pong:
-	case <-ctx.Done():
-	}
+	w.awaitPong(ctx, pong, pinged)
 	cancel()
 	other := <-second
 	switch {
@@ -361,6 +358,23 @@ func (w *watcher) probe() (next *link, done bool) {
 	w.p.markLost(w.l)
 	_ = w.l.conn.Close()
 	return nil, true
+}
+
+// awaitPong waits for the response to the ping that was sent at the time pinged, and reports whether it arrived before
+// ctx was done. Meanwhile, the requests may move to another node (see silent.go).
+func (w *watcher) awaitPong(ctx context.Context, pong <-chan struct{}, pinged time.Time) bool {
+	poll := time.NewTicker(w.p.timing.poll)
+	defer poll.Stop()
+	for {
+		select {
+		case <-pong:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-poll.C:
+			w.p.bypassIfReplaceable(w.l, pinged)
+		}
+	}
 }
 
 // retire closes the connection l once its requests in flight have completed or timed out. The connection must no longer

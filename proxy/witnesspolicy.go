@@ -12,7 +12,8 @@ import (
 // These rules affect only speed. They keep a witness from making reads slower or more expensive:
 //
 //  1. The witness is the nearest ready follower of the active server. It must be near enough to save at least half of
-//     the leader's quorum check. The routing hints, which arrive about once per second, provide the times.
+//     the leader's quorum check. The routing hints, which arrive about once per second, provide the times. A proxy
+//     that is maxWitnessDistance from the leader has no witness: it could save little, and lose a long round trip.
 //  2. At most one TERM request is in flight, so a witness that stalls delays only one read.
 //  3. The leader's response waits for the witness only as long as a quorum check would take. To tolerate jitter, the
 //     reads together may lose maxWitnessLoss beyond that. The time that later reads save makes up for the loss.
@@ -24,6 +25,9 @@ import (
 const (
 	maxWitnessLoss = time.Millisecond
 	witnessPause   = time.Second
+
+	// maxWitnessDistance limits the round trip from the proxy to the leader. Its unit is the leader's quorum check.
+	maxWitnessDistance = 4
 
 	// A proxy counts as busy for busyPeriod after a read has found busyReads other reads in flight.
 	busyReads  = 2
@@ -48,8 +52,8 @@ type witnessPolicy struct {
 	busyUntil   time.Time
 }
 
-// A witnessReport holds what a server's routing hints have shown. witnessPolicy.mu guards it.
-type witnessReport struct {
+// witnessHints holds what a server's routing hints have shown. witnessPolicy.mu guards it.
+type witnessHints struct {
 	proof                  witness.Proof
 	roundTrip, quorumCheck recentMinimum
 }
@@ -72,9 +76,9 @@ func (w *witnessPolicy) noteHint(l *link, hint witness.Hint, roundTrip time.Dura
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l.report.proof = hint.Proof
-	l.report.roundTrip.add(roundTrip)
-	l.report.quorumCheck.add(hint.QuorumCheckTime)
+	l.hints.proof = hint.Proof
+	l.hints.roundTrip.add(roundTrip)
+	l.hints.quorumCheck.add(hint.QuorumCheckTime)
 }
 
 // chooseWitness chooses the witness for the reads of the active server (rule 1). The caller must hold p.mu.
@@ -87,20 +91,20 @@ func (p *Proxy) chooseWitness() {
 		return
 	}
 	// The limit leaves time for an ordinary read, whatever the server has reported.
-	quorumCheck := min(leader.report.quorumCheck.value, p.timing.silence)
-	if quorumCheck == 0 {
+	quorumCheck := min(leader.hints.quorumCheck.value, p.timing.silence)
+	if leader.hints.roundTrip.value >= maxWitnessDistance*quorumCheck {
 		return
 	}
-	maxRoundTrip := leader.report.roundTrip.value + quorumCheck/2
+	maxRoundTrip := leader.hints.roundTrip.value + quorumCheck/2
 	for _, u := range p.upstreams {
 		l := u.link
-		if u.state != Ready || l.report.proof.IsZero() {
+		if u.state != Ready || l.hints.proof.IsZero() {
 			continue
 		}
 		follows := l.leaderHint.Load().Better == leader.leaderHint.Load().Self
-		if follows && l.report.roundTrip.value < maxRoundTrip {
-			maxRoundTrip = l.report.roundTrip.value
-			w.choice = witnessChoice{leader: leader, follower: l, proof: l.report.proof, quorumCheck: quorumCheck}
+		if follows && l.hints.roundTrip.value < maxRoundTrip {
+			maxRoundTrip = l.hints.roundTrip.value
+			w.choice = witnessChoice{leader: leader, follower: l, proof: l.hints.proof, quorumCheck: quorumCheck}
 		}
 	}
 }
@@ -137,5 +141,5 @@ func (w *witnessPolicy) release(choice witnessChoice, confirmed bool, waited tim
 	}
 	w.loss = 0
 	w.pausedUntil = time.Now().Add(witnessPause)
-	choice.follower.report = witnessReport{}
+	choice.follower.hints = witnessHints{}
 }
