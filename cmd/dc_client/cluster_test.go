@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -215,6 +216,38 @@ func TestRollingRestart(t *testing.T) {
 	load.stopAndVerify(ctx)
 	if n := load.unknown.Load(); n > 0 {
 		t.Errorf("%d of %d writes failed with DISCONNECTED, want 0", n, len(load.acked))
+	}
+}
+
+// TestAllNodesRestart checks that writes of records wait while all nodes stop and start, and that the last node does
+// not hold up its own shutdown for requests that cannot complete.
+func TestAllNodesRestart(t *testing.T) {
+	t.Parallel()
+	testutil.Large(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
+	defer cancel()
+	f := newFarm(t, ctx)
+	c, err := client.Dial("UNIX:"+f.path, client.WithTimeout(testutil.Timeout))
+	testutil.OK(t, err)
+	defer c.Close()
+	put := func() error {
+		_, err := c.Put(ctx, []byte("login"), wire.Record{Value: []byte("member")}, wire.Condition{})
+		return err
+	}
+	testutil.OK(t, put())
+
+	results := make(chan error, len(f.servers))
+	for _, s := range f.servers {
+		testutil.OK(t, s.Stop())
+		if strings.Contains(s.Log(), "before their requests finished") {
+			t.Errorf("%s waited for a request until its shutdown timed out", s.Name)
+		}
+		go func() { results <- put() }()
+	}
+	_, err = procs.Start(ctx, f.servers)
+	testutil.OK(t, err)
+	for range f.servers {
+		testutil.OK(t, <-results)
 	}
 }
 

@@ -298,9 +298,22 @@ func sleep(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 }
 
 // replaceLeader starts elections repeatedly until there is a new leader, or the lost leader turns out to be alive.
-// Voters stagger their attempts in the order of their IDs, so that they do not split the vote.
 func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
-	gone := lost.ID
+	n.health.markDead(lost.ID)
+	n.campaign(ctx, lost.ID)
+}
+
+// ElectAfterRestart starts elections until there is a leader, or until Raft's own timer takes over. If all nodes have
+// restarted, that saves one or two heartbeat timeouts. If the cluster has a leader, the voters refuse their pre-votes.
+func (n *Node) ElectAfterRestart() {
+	ctx, cancel := context.WithTimeout(n.ctx, 2*n.opts.Heartbeat)
+	defer cancel()
+	n.campaign(ctx, "")
+}
+
+// campaign starts elections repeatedly until there is a live leader, or ctx is done. The voters other than the former
+// leader gone stagger their attempts in the order of their IDs, so that they do not split the vote.
+func (n *Node) campaign(ctx context.Context, gone serverid.ID) {
 	var voters []serverid.ID
 	for _, m := range n.Members() {
 		if m.Voter && m.ID != gone {
@@ -312,11 +325,10 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	if turn < 0 {
 		return
 	}
-	n.health.markDead(gone)
-	if !n.replacing.CompareAndSwap(false, true) {
+	if !n.inCampaign.CompareAndSwap(false, true) {
 		return
 	}
-	defer n.replacing.Store(false)
+	defer n.inCampaign.Store(false)
 	pause := time.Duration(turn) * n.opts.Timing.Stagger
 	for {
 		if pause > 0 {

@@ -126,8 +126,8 @@ type Node struct {
 	health   leaderHealth
 	pace     electionPace
 	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
-	// replacing is set while replaceLeader runs, because a leader can fall silent and then die.
-	replacing atomic.Bool
+	// inCampaign keeps two calls of campaign from overlapping, because a leader can fall silent and then die.
+	inCampaign atomic.Bool
 	// newest is the leader with the highest term that has sent this node a request.
 	newest atomic.Pointer[newLeader]
 	// conflict is the latest leader request that contradicted an applied entry (see Conflict).

@@ -104,3 +104,26 @@ func TestStalledFollowerCausesNoElection(t *testing.T) {
 		}
 	})
 }
+
+// TestRestartedNodesElectAtOnce checks that a cluster does not wait for a heartbeat timeout after all nodes have
+// restarted, and that the restart of one follower causes no election.
+func TestRestartedNodesElectAtOnce(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3)
+		c.Stop()
+		began := time.Now()
+		c.Start()
+		leader := c.Leader()
+		if took := time.Since(began); took >= leader.Config.Heartbeat {
+			t.Errorf("the election took %v", took)
+		}
+		term := leader.Status().Term
+		for _, follower := range c.Others(leader) {
+			follower.Restart()
+			<-time.After(leader.Config.Heartbeat)
+		}
+		if got := leader.Status().Term; got != term {
+			t.Errorf("the followers' restarts raised the term from %d to %d", term, got)
+		}
+	})
+}
