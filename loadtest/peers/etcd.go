@@ -67,12 +67,13 @@ func etcdLeader(ctx context.Context, servers []string) (int, error) {
 // etcdConnector returns a value for the field kind.connect that opens at most perNode connections to each etcd node.
 func etcdConnector(perNode int) func(servers []string) func(workers int) ([]client, error) {
 	return func(servers []string) func(int) ([]client, error) {
-		return connector(perNode, func(node, _ int) (client, error) {
-			c, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + servers[node]},
-				Logger: zap.NewNop()})
-			return etcdClient{c}, err
-		})
+		return connector(perNode, func(node, _ int) (client, error) { return dialEtcd(servers[node]) })
 	}
+}
+
+func dialEtcd(address string) (client, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + address}, Logger: zap.NewNop()})
+	return etcdClient{c}, err
 }
 
 type etcdClient struct{ *clientv3.Client }

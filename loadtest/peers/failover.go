@@ -5,60 +5,56 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
-const (
-	slowFailover = 300 * time.Millisecond
-	// failoverPhase is the longest pause before a kill, which lets the kill fall anywhere between two heartbeats.
-	failoverPhase = 50 * time.Millisecond
-)
+// failoverPhase is the longest pause before a fault, which lets the fault fall anywhere between two heartbeats.
+const failoverPhase = 100 * time.Millisecond
 
-// failoverFigures names the times from a kill to the next successful responses of the two surviving nodes.
+// signalDelay is the time that a signal gets to take effect. Earlier requests do not count, because the old leader may
+// still serve them.
+const signalDelay = 5 * time.Millisecond
+
+// A leaderFault is a way in which a leader fails.
+type leaderFault struct {
+	name   string
+	signal syscall.Signal
+	slow   time.Duration // A failover of distcache that takes longer than slow gets a note in the report.
+}
+
+// leaderFaults lists the faults to measure. A frozen process closes no connection, like a machine without power.
+var leaderFaults = []leaderFault{
+	{"silent", syscall.SIGSTOP, time.Second},
+	{"killed", syscall.SIGKILL, 300 * time.Millisecond},
+}
+
+// failoverFigures names the times from a fault to the next successful responses of the two surviving nodes.
 var failoverFigures = []string{"next ADD at either survivor", "next ADD at both", "next GET at either survivor",
 	"next GET at both"}
 
 func failoverFlags(set *config.Set) func(*lab) {
 	var logs bool
-	set.Bool(&logs, "logs", fmt.Sprintf("print the survivors' log messages of each failover that takes more than %v",
-		slowFailover))
+	set.Bool(&logs, "logs", "print the survivors' log messages of each slow failover")
+	faults := leaderFaults
+	worksFlag(set, &faults, func(f leaderFault) string { return f.name })
 	return func(l *lab) {
-		for _, raftLog := range []string{"bolt", "wal"} {
-			l.scope(func() { measureFailovers(l, raftLog, logs) })
+		for _, fault := range faults {
+			l.scope(func() { measureFailovers(l, fault, logs) })
 		}
 	}
 }
 
-// A failoverCluster is a cluster of three nodes whose leader is killed repeatedly.
-type failoverCluster struct {
-	*system
-	known session // known is the session that the reading clients fetch.
-	added uint64
-}
-
-// measureFailovers kills the leader of each build's cluster with SIGKILL once per round, and measures the time until
-// the two survivors serve writes and linearizable reads. It fails only if a response is wrong or never arrives.
-func measureFailovers(l *lab, raftLog string, logs bool) {
-	var clusters []*failoverCluster
-	for _, b := range l.builds {
-		f := &failoverCluster{system: l.startNodes(b, nodes, "-raft-log", raftLog),
-			known: session{[]byte("known"), []byte("to all")}}
-		c, err := newFailoverClient(f.nodes[0])
-		l.check(err)
-		ctx, cancel := context.WithTimeout(l.ctx, stepTimeout)
-		err = c.Add(ctx, f.known.id, f.known.data, 24*time.Hour)
-		cancel()
-		c.Close()
-		l.check(err)
-		clusters = append(clusters, f)
-	}
-	t := l.newTable("Failover with -raft-log " + raftLog)
+// measureFailovers makes the leader of each cluster fail once per round, and measures the time until the two survivors
+// serve writes and linearizable reads. It fails only if a response is wrong or never arrives.
+func measureFailovers(l *lab, fault leaderFault, logs bool) {
+	clusters := l.startFailoverClusters()
+	t := l.newTable("Failover from a " + fault.name + " leader")
 	alternate(l, clusters, func(f *failoverCluster) {
 		machine, victim := readMachineTime(), f.leader()
-		f.kill(t, victim, logs)
+		f.failOver(t, victim, fault, logs)
 		t.addWithheld(f.name, "failover", readMachineTime().since(machine).withheld())
 		f.restart(victim)
 	})
@@ -70,50 +66,39 @@ func measureFailovers(l *lab, raftLog string, logs bool) {
 	}
 }
 
-// kill kills victim while clients send requests to the two other nodes, and adds to t how long they took to respond
-// again. It describes a slow failover in a note, with the survivors' log messages if logs is true.
-func (f *failoverCluster) kill(t *comparison, victim *procs.Server, logs bool) {
+// failOver applies fault to the node victim while clients send requests to the two other nodes, and adds to t how long
+// they took to respond again. It describes a slow failover in a note, with the survivors' log messages if logs is true.
+func (f *failoverCluster) failOver(t *comparison, victim int, fault leaderFault, logs bool) {
 	ctx, cancel := context.WithTimeout(f.ctx, stepTimeout)
 	defer cancel()
-	survivors := f.nodes.Without(victim)
+	survivors := []int{(victim + 1) % nodes, (victim + 2) % nodes}
 	probes, err := f.startProbes(ctx, survivors)
 	f.check(err)
 	defer probes.stop()
 	_, err = probes.waitFirstReplies(ctx, time.Now())
 	f.check(err)
 	f.sleep(rand.N(failoverPhase))
-	killed := time.Now()
-	victim.Kill()
-	took, err := probes.waitFirstReplies(ctx, killed)
+	failed := time.Now()
+	f.check(f.servers[victim].Signal(fault.signal))
+	took, err := probes.waitFirstReplies(ctx, failed.Add(signalDelay))
 	f.check(err)
+	for i := range took {
+		took[i] += signalDelay
+	}
 	add, get := took[:2], took[2:]
 	for i, d := range []time.Duration{slices.Min(add), slices.Max(add), slices.Min(get), slices.Max(get)} {
 		t.add(f.name, failoverFigures[i]+", ms", d.Seconds()*1e3)
 	}
-	if slices.Max(took) <= slowFailover {
+	if !f.isOurs || slices.Max(took) <= fault.slow {
 		return
 	}
-	note := fmt.Sprintf("%s: a slow failover after %s was killed at %s", f.name, victim.Name,
-		killed.Format("15:04:05.000"))
+	note := fmt.Sprintf("%s: a slow failover after %s failed at %s", f.name, nodeName(victim),
+		failed.Format("15:04:05.000"))
 	for i, n := range survivors {
-		note += fmt.Sprintf("\n%s: ADD %d ms, GET %d ms", n.Name, add[i].Milliseconds(), get[i].Milliseconds())
+		note += fmt.Sprintf("\n%s: ADD %d ms, GET %d ms", nodeName(n), add[i].Milliseconds(), get[i].Milliseconds())
 		if logs {
-			note += "\n" + loggedBetween(n.Log(), killed, killed.Add(slices.Max(took)))
+			note += "\n" + loggedBetween(f.servers[n].Log(), failed, failed.Add(slices.Max(took)))
 		}
 	}
 	t.notes = append(t.notes, note)
-}
-
-// restart starts n, and waits until it has caught up with the leader's commit index.
-func (f *failoverCluster) restart(n *procs.Server) {
-	f.check(n.Start())
-	goal, err := f.leader().Status(f.ctx)
-	f.check(err)
-	f.until(func() error {
-		status, err := n.Status(f.ctx)
-		if err == nil && status.Applied < goal.Commit {
-			return fmt.Errorf("%s has not caught up", n.Name)
-		}
-		return err
-	})
 }

@@ -8,9 +8,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/distcache/distcache/internal/testkit/procs"
-	wireclient "github.com/distcache/distcache/wire/client"
 )
 
 const (
@@ -18,12 +15,8 @@ const (
 	failoverPause   = time.Millisecond       // failoverPause is the interval between the requests of one client.
 )
 
-// A session is the ID and data of a cache entry that the failover benchmark writes and reads.
-type session struct{ id, data []byte }
-
-func newFailoverClient(s *procs.Server) (*wireclient.Client, error) {
-	return wireclient.New(s.Listen.String(), wireclient.WithTimeout(failoverTimeout))
-}
+// knownID and knownData are the session that the reading clients fetch.
+var knownID, knownData = []byte("known"), []byte("to all")
 
 // A probeLoad runs two clients per node to detect when the nodes respond again after a failover. One client writes and
 // the other reads. Each client sends one request at a time.
@@ -44,23 +37,23 @@ type reply struct {
 
 // startProbes starts one writing and one reading client for each of nodes. The writers are numbered 0 to len(nodes)-1,
 // and the readers are numbered from len(nodes).
-func (f *failoverCluster) startProbes(ctx context.Context, nodes procs.Cluster) (*probeLoad, error) {
+func (f *failoverCluster) startProbes(ctx context.Context, nodes []int) (*probeLoad, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &probeLoad{clients: 2 * len(nodes), replies: make(chan reply, 1<<12), cancel: cancel}
 	for i := range q.clients {
-		c, err := newFailoverClient(nodes[i%len(nodes)])
+		c, err := f.connect(nodes[i%len(nodes)])
 		if err != nil {
 			q.stop()
 			return nil, err
 		}
-		request := func() error { return f.read(ctx, c) }
+		request := func(ctx context.Context) error { return readKnown(ctx, c) }
 		if i < len(nodes) {
 			f.added++
 			prefix := fmt.Sprintf("caller %d, session ", f.added)
 			n := 0
-			request = func() error {
+			request = func(ctx context.Context) error {
 				n++
-				return c.Add(ctx, fmt.Appendf(nil, "%s%d", prefix, n), f.known.data, 10*time.Second)
+				return c.add(ctx, fmt.Appendf(nil, "%s%d", prefix, n), knownData)
 			}
 		}
 		q.wg.Go(func() {
@@ -77,9 +70,9 @@ type wrongDataError struct{ data []byte }
 
 func (w wrongDataError) Error() string { return fmt.Sprintf("GET returned wrong data: %q", w.data) }
 
-func (f *failoverCluster) read(ctx context.Context, c *wireclient.Client) error {
-	data, err := c.Get(ctx, f.known.id)
-	if err == nil && !bytes.Equal(data, f.known.data) {
+func readKnown(ctx context.Context, c client) error {
+	data, err := c.get(ctx, knownID)
+	if err == nil && !bytes.Equal(data, knownData) {
 		return wrongDataError{data}
 	}
 	return err
@@ -87,12 +80,14 @@ func (f *failoverCluster) read(ctx context.Context, c *wireclient.Client) error 
 
 // runClient calls the function request repeatedly until ctx is done. It reports each successful call on the channel
 // q.replies. It also reports calls that returned wrong data, but ignores other errors.
-func (q *probeLoad) runClient(ctx context.Context, caller int, request func() error) {
+func (q *probeLoad) runClient(ctx context.Context, caller int, request func(context.Context) error) {
 	pause := time.NewTicker(failoverPause)
 	defer pause.Stop()
 	for {
 		r := reply{client: caller, sent: time.Now()}
-		err := request()
+		limited, cancel := context.WithTimeout(ctx, failoverTimeout)
+		err := request(limited)
+		cancel()
 		r.received = time.Now()
 		if errors.As(err, new(wrongDataError)) {
 			r.err = err
