@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -17,8 +18,11 @@ import (
 // restartDelay is how long a killed node stays down, so that the user can watch the failover.
 const restartDelay = 15 * time.Second
 
-// usualRedis is the proxy's Redis address, unless that port is in use. The quick start relies on it.
-const usualRedis = "127.0.0.1:6390"
+// The README and the quick start rely on these addresses. Another port is chosen if one of them is in use.
+const (
+	usualRedis = "127.0.0.1:6390" // the proxy's Redis address
+	usualPeer  = "127.0.0.1:7390" // the first node's peer address
+)
 
 // clusterSize is the number of nodes that "make cluster" runs.
 const clusterSize = 3
@@ -27,6 +31,7 @@ const clusterSize = 3
 type clusterAddresses struct {
 	native, redis, memcached string
 	pages                    []string
+	peer                     string // the first node's peer address, or "" for any
 }
 
 func freeClusterAddresses() (clusterAddresses, error) {
@@ -42,13 +47,23 @@ func (d *demo) startCluster(at clusterAddresses) (leader *procs.Server, err erro
 	if d.nodes, err = procs.NewCluster(d.config(), clusterSize); err != nil {
 		return nil, err
 	}
+	d.nodes[0].Peer = cmp.Or(at.peer, d.nodes[0].Peer)
 	for i, n := range d.nodes {
-		n.Command = append(n.Command, "-admin", adminSocket(n), "-admin", at.pages[i])
+		n.Flags("-cluster", d.nodes.Members(), "-admin", adminSocket(n), "-admin", at.pages[i])
 	}
 	if leader, err = d.startNodes(); err != nil {
 		return nil, err
 	}
 	return leader, d.startProxy(at.native, d.nodes, "-redis", at.redis, "-memcached", at.memcached)
+}
+
+// isFree reports whether a program can listen on address.
+func isFree(address string) bool {
+	l, err := net.Listen("tcp", address)
+	if err == nil {
+		l.Close()
+	}
+	return err == nil
 }
 
 // keepRunning starts three nodes and a proxy, prints how to use them, and waits for an interrupt.
@@ -57,9 +72,11 @@ func keepRunning(d *demo) error {
 	if err != nil {
 		return err
 	}
-	if l, err := net.Listen("tcp", usualRedis); err == nil {
-		l.Close()
+	if isFree(usualRedis) {
 		at.redis = usualRedis
+	}
+	if isFree(usualPeer) {
+		at.peer = usualPeer
 	}
 	var leader *procs.Server
 	start := func() (err error) {
@@ -77,6 +94,7 @@ func keepRunning(d *demo) error {
 	}
 	fmt.Fprintf(w, "\nThe proxy serves distcache at %s, Redis at %s and memcached at %s.\n",
 		at.native, at.redis, at.memcached)
+	fmt.Fprintf(w, "Another node can join through %s.\n", d.nodes[0].Peer)
 	follower := (slices.Index(d.nodes, leader) + 1) % len(d.nodes)
 	fmt.Fprintf(w, "\nOpen http://%s/, and try these in another terminal:\n\n", at.pages[follower])
 	admin := shellword.Quote(filepath.Join(d.bin, "dc_admin")) + " -connect " +
