@@ -98,6 +98,7 @@ type Call struct {
 	responded      bool
 	timedOutIn     uint64  // the value of Conn.burst when the request got its timeout response
 	queuedResponse *[]byte // the encoded response, while it waits for an earlier request's response
+	isLast         bool    // whether the connection closes after queuedResponse; see HangUpInstead
 	follower       *Call   // the next request with the same key, which waits for this request
 	// deadlinePaused is true while the request cannot time out. That is the case while it waits for an earlier request
 	// with the same key, or for its client to read responses.

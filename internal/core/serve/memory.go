@@ -129,7 +129,9 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 		c.respond(k, a, prepaid)
 	default:
 		c.collectPushes(true)
-		c.encode(c.out.bufferFor(0), a, 0, prepaid)
+		if isLast := c.encode(c.out.bufferFor(0), a, 0, prepaid); isLast {
+			c.discardOpenRequests()
+		}
 	}
 	if c.out.size >= flushSize {
 		c.flushLocked()

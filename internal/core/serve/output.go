@@ -42,6 +42,8 @@ type outbox struct {
 	lastResponse time.Time
 	// blockedSince is when the current write was first seen to be blocked, or zero if it was not.
 	blockedSince time.Time
+	// encodedLast tells Conn.encode that the response has called HangUpInstead.
+	encodedLast bool
 }
 
 // A segment is a part of a connection's output: either a buffer of responses, or a sequence of pushes.
@@ -116,16 +118,20 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 		c.calls.open--
 	case c.s.cfg.Ordered && list.First() != k:
 		k.queuedResponse = getResponseBuffer(k.reserved)
-		c.encode(k.queuedResponse, a, c.unreserve(k), prepaid)
+		k.isLast = c.encode(k.queuedResponse, a, c.unreserve(k), prepaid)
 	default:
 		list.Remove(k)
 		c.calls.open--
 		c.collectPushes(true)
-		c.encode(c.out.bufferFor(k.reserved), a, c.unreserve(k), prepaid)
-		for next := list.First(); next != nil && next.responded; next = list.First() {
+		isLast := c.encode(c.out.bufferFor(k.reserved), a, c.unreserve(k), prepaid)
+		for next := list.First(); !isLast && next != nil && next.responded; next = list.First() {
 			list.Remove(next)
 			c.calls.open--
 			c.out.add(next.queuedResponse)
+			isLast = next.isLast
+		}
+		if isLast {
+			c.discardOpenRequests()
 		}
 	}
 	c.wakeReader()
@@ -133,16 +139,17 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 
 // encode appends the response a to buf and updates the memory accounting. The parameter reserved is the output buffer
 // space already reserved for the response. The parameter prepaid is the memory already taken for it from the memory
-// budget. Both are in bytes. The caller holds c.mu.
+// budget. Both are in bytes. encode reports whether a has called HangUpInstead. The caller holds c.mu.
 //
 // If the server is over its output buffer limit and this connection buffers more than its share, encode closes the
 // connection. It makes an exception for a response with reserved space, and for a response that the memory budget can
 // keep covering.
-func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
+func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) (isLast bool) {
 	if c.s.cfg.IdleTimeout > 0 {
 		c.out.lastResponse = time.Now()
 	}
 	before := len(*buf)
+	c.out.encodedLast = false
 	*buf = a.AppendAnswer(*buf)
 	n := len(*buf) - before
 	c.out.size += n
@@ -158,6 +165,7 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
 		}
 	}
 	c.refund(&prepaid)
+	return c.out.encodedLast
 }
 
 // softOutputLimit returns the total bytes of buffered responses above which the server applies backpressure: three

@@ -188,6 +188,20 @@ func (c *Conn) HangUp() {
 	c.End("")
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.discardOpenRequests()
+}
+
+// HangUpInstead closes c in place of the response that is being encoded. The responses to earlier requests are still
+// written. Later requests get no response, and may or may not take effect. Call it only from [Answer.AppendAnswer] or
+// [Request.AppendFailure], and only with Config.Ordered.
+func HangUpInstead(c *Conn) {
+	c.End("")
+	c.out.encodedLast = true
+}
+
+// discardOpenRequests cancels the open requests, and discards their responses and all future responses. The caller
+// holds c.mu.
+func (c *Conn) discardOpenRequests() {
 	c.hungUp = true
 	c.failBelow.Store(math.MaxUint64)
 	for k := c.calls.list.First(); k != nil; {

@@ -15,6 +15,7 @@ const (
 	// memcachedKey is the key that the memcached get and append test cases use. Its value has half the maximum size.
 	memcachedKey = "value"
 	opNoop       = 0x0a
+	opGetWithKey = 0x0c
 )
 
 // memcachedLoads returns the largest request for each memcached text command and each binary opcode. Each request is
@@ -56,9 +57,12 @@ func memcachedLoads() (all []load) {
 		{[]byte{0x0b, 0x10, 0x08, 0x18}, 0, 0, ""},
 	} {
 		for _, opcode := range c.opcodes {
-			name := opcodeName(opcode)
+			name, read := opcodeName(opcode), readBinary
+			if opcode == opGetWithKey {
+				read = readGetWithKey
+			}
 			all = append(all, load{protocol: "memcached", name: name, commands: []string{name},
-				read: readBinary, request: func() string {
+				read: read, request: func() string {
 					return binaryRequest(opcode, c.extras, c.key, c.size) + binaryRequest(opNoop, 0, "", 0)
 				}})
 		}
@@ -98,6 +102,14 @@ func readText(r *bufio.Reader, _ int) (refusal string, err error) {
 			return "", err
 		}
 	}
+}
+
+// readGetWithKey is like readBinary, for a GETK, which fails by closing the connection.
+func readGetWithKey(r *bufio.Reader, commands int) (refusal string, err error) {
+	if _, err := r.Peek(1); err == io.EOF {
+		return "out of memory or temporary failure", nil
+	}
+	return readBinary(r, commands)
 }
 
 // readBinary reads memcached binary responses up to the response to the no-op request, and returns the last server
