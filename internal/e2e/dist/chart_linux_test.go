@@ -64,6 +64,16 @@ func TestChartUsesExistingClaim(t *testing.T) {
 	}
 }
 
+// TestChartKeepsClientsOnOneNode checks the Redis Service's affinity, without which loaded scripts fail with NOSCRIPT.
+func TestChartKeepsClientsOnOneNode(t *testing.T) {
+	out, err := helm(t, "template a ./chart -s templates/services.yaml --set image=x")
+	testutil.OK(t, err)
+	_, service, _ := strings.Cut(out, "name: a-distcache-redis\n")
+	if !strings.Contains(service, "sessionAffinity: ClientIP") {
+		t.Errorf("the Redis Service spreads a client's connections over the nodes:\n%s", out)
+	}
+}
+
 func TestChartRefusesBadValues(t *testing.T) {
 	for args, want := range map[string]string{
 		"a --set image=":                            "image is not set",

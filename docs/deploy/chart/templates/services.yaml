@@ -20,6 +20,8 @@ kind: Service
 metadata:
   name: {{ $name }}-redis
 spec:
+  sessionAffinity: ClientIP # loaded scripts and client IDs belong to one node, so a pod's connections must share it
+  sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}} # the maximum, because a pool rarely opens a connection
   selector: {app: {{ $name }}}
   ports:
     - {name: redis, port: 6379, targetPort: redis-plain}
