@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -86,20 +85,14 @@ type guideSite struct {
 
 // newGuideSite sets up a site as the guide says. handler is PHP's session.save_handler.
 func newGuideSite(t *testing.T, handler string) *guideSite {
-	guide, err := os.ReadFile(testutil.SourcePath("docs/web-sessions.md"))
-	testutil.OK(t, err)
 	site := &guideSite{testCluster: newLimitedCluster(t, floodLimit)}
-	for _, args := range limitCommands(t, string(guide)) {
-		site.admin(t, args...)
-	}
-	settings := regexp.MustCompile(`(?m)^    session.save_handler = ` + handler + `.*\n(    .*\n)+`).Find(guide)
-	if settings == nil {
-		t.Fatalf("the guide has no settings for the handler %s", handler)
+	for _, guide := range []string{"web-sessions.md", "queues.md"} {
+		for _, args := range limitCommands(t, readGuide(t, guide)) {
+			site.admin(t, args...)
+		}
 	}
 	for i, at := range site.places {
-		addresses := strings.NewReplacer("127.0.0.1:6379", at.redis, "127.0.0.1:11211", at.memcached)
-		ini := filepath.Join(t.TempDir(), "php.ini")
-		testutil.OK(t, os.WriteFile(ini, []byte(addresses.Replace(string(settings))), 0o600))
+		ini := guidePHPSettings(t, handler, at)
 		listen := freeAddress(t)
 		php := procs.Process{Name: "PHP", Command: []string{"php", "-c", ini, "-S", listen, siteFile("logins.php")}}
 		site.servers[i] = startWebServer(t, instance{php, listen})

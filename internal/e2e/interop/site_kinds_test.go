@@ -133,13 +133,18 @@ func phpSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {
 	return []instance{fpm, apache}, httpPages("http://" + apache.at + "/site.php?page=")
 }
 
-func expressSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {
+// installExpress installs Express and its Redis session store, and returns the directory of the modules.
+func installExpress(t *testing.T) string {
 	npm := framework{modules: []string{"express@5.1.0", "express-session@1.19.0", "connect-redis@9.0.0", "redis@6.4.0"}}
 	npm.installModules(t, t)
+	return filepath.Join(npm.moduleDir, "node_modules")
+}
+
+func expressSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {
 	listen := freeAddress(t)
 	node := procs.Process{Name: "Express",
 		Command: []string{"node", siteFile("express_site.js"), port(listen), "redis://" + at.redis + "/3"},
-		Env:     []string{"NODE_PATH=" + filepath.Join(npm.moduleDir, "node_modules")}}
+		Env:     []string{"NODE_PATH=" + installExpress(t)}}
 	return []instance{{node, listen}}, httpPages("http://" + listen + "/")
 }
 

@@ -1,0 +1,39 @@
+<?php
+// A Laravel site. login_sites_test.go describes its page.
+declare(strict_types=1);
+
+require 'Illuminate/autoload.php';
+
+use Illuminate\Contracts\Debug\ExceptionHandler;
+use Illuminate\Foundation\{Application, Bootstrap, Exceptions\Handler, Http\Kernel};
+use Illuminate\Http\Request;
+use Illuminate\Session\Middleware\StartSession;
+
+function page(Request $request): string
+{
+    if ($request->has('login')) {
+        $request->session()->put('user', 'member');
+    }
+    $request->session()->increment('visits');
+    return $request->session()->get('user', 'stranger');
+}
+
+$app = new Application(getenv('SITE'));
+$app->bootstrapWith([Bootstrap\LoadEnvironmentVariables::class]);
+// The settings read the same variables as the directory "config" of a new application.
+$app->instance('config', new Illuminate\Config\Repository([
+    'cache' => ['stores' => ['redis' => ['driver' => 'redis']]],
+    'database' => ['redis' => ['default' => ['url' => env('REDIS_URL')]]],
+    'logging' => ['default' => 'log', 'channels' => ['log' => ['driver' => 'errorlog']]],
+    'session' => ['driver' => env('SESSION_DRIVER'), 'cookie' => 'laravel_session', 'lifetime' => 120,
+        'expire_on_close' => false, 'lottery' => [2, 100], 'path' => '/', 'domain' => null],
+]));
+$app->singleton(ExceptionHandler::class, Handler::class);
+$app->register(Illuminate\Cache\CacheServiceProvider::class);
+$app->register(Illuminate\Redis\RedisServiceProvider::class);
+$app->register(Illuminate\Session\SessionServiceProvider::class);
+$app['router']->get('/', page(...))->middleware(StartSession::class);
+
+$request = Request::capture();
+$request->headers->set('Accept', 'application/json'); // The error page then needs no templates.
+$app->make(Kernel::class)->handle($request)->send();
