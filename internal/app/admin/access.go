@@ -14,14 +14,15 @@ import (
 //
 //   - Full access is given over a Unix socket, where the file mode provides authentication, and to TLS clients whose
 //     certificate has the role admin or node.
-//   - Read-only access (GET and HEAD) is given to other TLS clients, such as those with the role monitor, and over
-//     plain TCP. Listings that need full access, such as the list of records, therefore use POST.
+//   - Read-only access (GET and HEAD) is given to other TLS clients, such as those with the role monitor, over plain
+//     TCP, and to browsers on a Unix socket. Listings that need full access, such as the list of records, therefore use
+//     POST.
 
 // authorize returns nil if the client may make the request r, and otherwise the error to respond with.
 func authorize(r *http.Request) *Error {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if local != nil && local.Network() == "unix" {
-		return nil
+		return authorizeOnSocket(r)
 	}
 	// Refuse cross-origin requests, to prevent cross-site request forgery. A browser presents the admin's certificate
 	// even when another site's page makes the request.
@@ -51,6 +52,25 @@ func authorize(r *http.Request) *Error {
 		Message: "this command needs the admin socket or an admin certificate: plain TCP is not authenticated",
 		Hint: "On the node itself, connect to its admin socket: UNIX:<its data directory>/admin.sock. From " +
 			"elsewhere, connect to TLS:HOST:PORT with an admin certificate.",
+	}
+}
+
+// authorizeOnSocket is like authorize, for a request on a Unix socket.
+//
+// A browser reaches the socket through an SSH tunnel, and may only read there, as the live page does. A same-origin
+// check would not be enough, because DNS rebinding gives any site's page the tunnel's origin. The Host header cannot
+// reveal that, because scripts send arbitrary hosts.
+func authorizeOnSocket(r *http.Request) *Error {
+	// Browsers add Origin to all requests except GET and HEAD, and a page cannot prevent that. Sec-Fetch-Mode and
+	// User-Agent do not identify a browser: Node.js sends the former, and PowerShell calls itself Mozilla.
+	isBrowser := r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != ""
+	if isReading(r) || !isBrowser {
+		return nil
+	}
+	return &Error{
+		Code:    http.StatusForbidden,
+		Message: "a web page may only read the status and metrics through the admin socket",
+		Hint:    "Use dc_admin, or send the request without the headers Origin and Sec-Fetch-Site.",
 	}
 }
 

@@ -26,6 +26,9 @@ type browser struct {
 	lastID  int           // the ID of the last command sent
 }
 
+// reboundHost is a name that the browser resolves to 127.0.0.1, as it would after DNS rebinding.
+const reboundHost = "rebound.test"
+
 // startBrowser starts a headless Chromium that runs until the test ends and can reach only 127.0.0.1.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
@@ -35,7 +38,7 @@ func startBrowser(t *testing.T) *browser {
 	testutil.OK(t, err)
 	cmd := exec.CommandContext(t.Context(), "chromium", "--headless", "--disable-gpu", "--disable-quic",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+		"--host-resolver-rules=MAP "+reboundHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 		"--user-data-dir="+t.TempDir(), "--remote-debugging-pipe", "about:blank")
 	if os.Geteuid() == 0 {
 		cmd.Args = append(cmd.Args, "--no-sandbox") // required when running as root
@@ -133,10 +136,10 @@ func (b *browser) resize(width, height int) {
 		"mobile": false}, new(any))
 }
 
-// eval evaluates a JavaScript expression in the page and returns the result as text.
+// eval evaluates a JavaScript expression in the page and returns the result as text. It waits for a promise.
 func (b *browser) eval(expression string) string {
 	b.t.Helper()
 	var answer struct{ Result struct{ Value any } }
-	b.do("Runtime.evaluate", map[string]any{"expression": expression}, &answer)
+	b.do("Runtime.evaluate", map[string]any{"expression": expression, "awaitPromise": true}, &answer)
 	return fmt.Sprint(answer.Result.Value)
 }
