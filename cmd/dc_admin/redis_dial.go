@@ -83,14 +83,29 @@ func (c *call) sourceTLSConfig(host string) *tls.Config {
 		if verifyMember(state) == nil {
 			return nil
 		}
-		intermediates := x509.NewCertPool()
-		for _, certificate := range state.PeerCertificates[1:] {
-			intermediates.AddCert(certificate)
-		}
-		_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{DNSName: host, Intermediates: intermediates})
-		return err
+		return verifyServer(state, nil, host)
 	}
 	return settings
+}
+
+// verifyServer checks that one of roots has certified the server for host. If roots is nil, it uses the system's CAs.
+// If host is empty, it checks only the CA.
+func verifyServer(state tls.ConnectionState, roots *x509.CertPool, host string) error {
+	options := x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, certificate := range state.PeerCertificates[1:] {
+		options.Intermediates.AddCert(certificate)
+	}
+	_, err := state.PeerCertificates[0].Verify(options)
+	return err
+}
+
+// isForAnyHost reports whether a server's certificate is accepted at any address, provided that the operator has named
+// its CA. redis-cli checks only the CA, so many certificates of Redis name no host.
+func isForAnyHost(certificate *x509.Certificate) bool {
+	if id, err := tlsconf.IdentityOf(certificate); err == nil && id.Role != tlsconf.Node {
+		return false // A web server's certificate has no host either, and must not pass for the server's.
+	}
+	return len(certificate.DNSNames) == 0 && len(certificate.IPAddresses) == 0
 }
 
 // withRedisCerts returns at with the TLS settings from dir, which was given with flag.
@@ -101,6 +116,13 @@ func withRedisCerts(at wire.Address, flag, dir string) (wire.Address, error) {
 	settings, err := loadRedisCerts(tlsconf.Dir(dir))
 	if err != nil {
 		return at, config.UnusableFile(flag, err)
+	}
+	settings.InsecureSkipVerify = true // VerifyConnection verifies the server instead.
+	settings.VerifyConnection = func(state tls.ConnectionState) error {
+		if isForAnyHost(state.PeerCertificates[0]) {
+			return verifyServer(state, settings.RootCAs, "")
+		}
+		return verifyServer(state, settings.RootCAs, at.Host())
 	}
 	return withTLSConfig(at, settings), nil
 }

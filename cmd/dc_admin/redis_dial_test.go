@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -15,11 +16,17 @@ import (
 // serveRedisTLS starts a server with a CA of its own and a certificate for host. It returns the server's address, and a
 // directory with a client's certificates.
 func serveRedisTLS(t *testing.T, host string, clientAuth tls.ClientAuthType) (address, certs string) {
+	return serveRedisAs(t, tlsconf.Request{Role: tlsconf.Node, Name: "server", Hosts: []string{host}}, clientAuth)
+}
+
+// serveRedisAs is like serveRedisTLS, but takes the request for the server's certificate.
+func serveRedisAs(t *testing.T, request tlsconf.Request, clientAuth tls.ClientAuthType) (address, certs string) {
 	ca := t.TempDir()
 	mustRun(t, "certs", "init", ca)
-	mustRun(t, "certs", "new", ca, "node", "server", host)
+	dir, err := tlsconf.NewCert(ca, request, time.Now())
+	testutil.OK(t, err)
 	mustRun(t, "certs", "new", ca, "admin", "copier")
-	settings, err := loadRedisCerts(tlsconf.Dir(filepath.Join(ca, "server")))
+	settings, err := loadRedisCerts(tlsconf.Dir(dir))
 	testutil.OK(t, err)
 	settings.ClientCAs = settings.RootCAs
 	settings.ClientAuth = clientAuth
@@ -58,4 +65,18 @@ func TestRedisServersAreVerified(t *testing.T) {
 
 	testutil.OK(t, os.Remove(tlsconf.Dir(redisCerts).Cert))
 	mustRun(t, "redis", "compare", redis, plain, "-source-certs", redisCerts)
+}
+
+func TestRedisCertificateWithoutHost(t *testing.T) {
+	plain := serveRedis(t, 1, "")
+	redis, certs := serveRedisAs(t, tlsconf.Request{Role: tlsconf.Node, Name: "server"}, tls.NoClientCert)
+	mustRun(t, "redis", "compare", redis, plain, "-source-certs", certs)
+	mustRun(t, "redis", "compare", plain, redis, "-target-certs", certs)
+
+	web, otherCerts := serveRedisAs(t, tlsconf.Request{Role: tlsconf.Client, Name: "web1"}, tls.NoClientCert)
+	const refused = "cannot connect to the source"
+	expectRedisFailure(t, refused, "compare", redis, plain)
+	expectRedisFailure(t, refused, "compare", redis, plain, "-certs", certs)
+	expectRedisFailure(t, refused, "compare", redis, plain, "-source-certs", otherCerts)
+	expectRedisFailure(t, refused, "compare", web, plain, "-source-certs", otherCerts)
 }
