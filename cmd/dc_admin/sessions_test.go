@@ -121,6 +121,9 @@ func TestBackupAndRestore(t *testing.T) {
 	if got := mustRun(t, "flush", "sessions", "-yes"); got != "Deleted all 2 sessions.\n" || s.Len() != 0 {
 		t.Errorf("got %q, %d sessions are left", got, s.Len())
 	}
+	if _, _, notes := runWithStatus(t, "flush", "sessions", "-yes"); notes != "" {
+		t.Errorf("without records, the flush printed %q", notes)
+	}
 	want := "Restored 2 sessions. Skipped 0 expired entries.\n"
 	if got := mustRun(t, "restore", file); got != want || s.Len() != 2 {
 		t.Errorf("got %q, %d sessions", got, s.Len())
@@ -157,6 +160,9 @@ func TestFlush(t *testing.T) {
 	put()
 	if got := mustRun(t, "flush", "sessions", "-yes"); got != "Deleted all 2 sessions.\n" || s.Len() != 1 {
 		t.Errorf("got %q, %d are left", got, s.Len())
+	}
+	if _, _, notes := runWithStatus(t, "flush", "sessions", "-yes"); !strings.Contains(notes, "can still be resumed") {
+		t.Errorf("with records, the flush printed %q", notes)
 	}
 	want := "Restored 2 sessions and 1 records. Skipped 0 expired entries.\n"
 	if got := mustRun(t, "restore", file, "-discard"); got != want {

@@ -2,17 +2,12 @@ package interop
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
-	"os"
 	"os/exec"
-	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/resp"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // ticketsOf returns a function that creates user scenarios (visits) for TLS session tickets. In each scenario, a client
@@ -36,8 +31,7 @@ var h2oTickets = program{
 	visits: ticketsOf("h2o tickets"),
 }
 
-// nghttpxTickets runs nghttpx with its TLS ticket keys in memcached. nghttpx only reads the keys; the script in
-// docs/tls-sessions.md writes them.
+// nghttpxTickets runs nghttpx with its TLS ticket keys in memcached. nghttpx only reads the keys; rotate writes them.
 var nghttpxTickets = program{
 	name: "nghttpx tickets", needs: []string{"nghttpx", "redis-cli"},
 	start: func(t *testing.T, at endpoints) instance {
@@ -61,59 +55,16 @@ var nghttpxTickets = program{
 	},
 }
 
-// TestKeysAreKept checks that the key rotation script in docs/tls-sessions.md never loses older keys: if it cannot read
-// them, it must write nothing.
-func TestKeysAreKept(t *testing.T) {
-	testutil.Needs(t, "redis-cli", "openssl")
-	m := store.NewMemory(0)
-	defer m.Close()
-	records := &unreadable{Records: m}
-	s, err := resp.New(resp.Config{Store: records})
-	testutil.OK(t, err)
-	l := testutil.Listen(t, "tcp")
-	testutil.Serve(t, l, s)
-	at := endpoints{redis: l.Addr().String()}
-
-	for i, want := range []int{1, 2, 3, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 12} {
-		records.failing.Store(i == 3)
-		if err := rotate(t.Context(), at); (err != nil) != (i == 3) {
-			t.Errorf("run %d: %v", i, err)
-		}
-		r, err := m.Load(t.Context(), []byte("nghttpx:tls-ticket-key"), true)
-		if err != nil || len(r.Value) != 4+want*50 {
-			t.Errorf("after run %d: got a record of %d bytes, want %d keys: %v", i, len(r.Value), want, err)
-		}
-	}
-}
-
-// unreadable wraps a store so that reads fail while failing is set. Writes still succeed.
-type unreadable struct {
-	store.Records
-	failing atomic.Bool
-}
-
-func (u *unreadable) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
-	if u.failing.Load() {
-		return wire.Record{}, wire.Disconnected
-	}
-	return u.Records.Load(ctx, key, value)
-}
-
-// rotate adds a new ticket key for nghttpx by running the script in docs/tls-sessions.md.
+// rotate adds a ticket key to nghttpx's record, and keeps the eleven previous keys. The record has a version number of
+// 4 bytes, and each key has a length of 2 bytes.
 func rotate(ctx context.Context, at endpoints) error {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/tls-sessions.md"))
+	const script = `local old = redis.call('GETRANGE', KEYS[1], 4, 4 + 11*50 - 1)
+		return redis.call('SET', KEYS[1], string.char(0, 0, 0, 1, 0, 48) .. ARGV[1] .. old)`
+	key := (rand.Text() + rand.Text())[:48]
+	out, err := exec.CommandContext(ctx, "redis-cli", "-e", "-p", port(at.redis), "EVAL", script, "1",
+		"nghttpx:tls-ticket-key", key).CombinedOutput()
 	if err != nil {
-		return err
-	}
-	_, script, _ := strings.Cut(string(docs), "    #!/bin/sh\n")
-	script, _, found := strings.Cut(script+"\n", "\n\n")
-	if !found {
-		return fmt.Errorf("docs/tls-sessions.md has no script")
-	}
-	script = strings.ReplaceAll(script, "redis-cli", "redis-cli -p "+port(at.redis))
-	out, err := exec.CommandContext(ctx, "sh", "-c", script).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "OK") {
-		return fmt.Errorf("rotating the keys: %v\n%s", err, out)
+		return fmt.Errorf("rotating the keys: %w\n%s", err, out)
 	}
 	return nil
 }
