@@ -38,8 +38,9 @@ the exit status 0:
   keys, a cache's tags or TLS sessions that were evicted in the last ten minutes
   requests or connections that were refused in that time
   clients that were disconnected in that time
-  requests that are failing
-  a client's certificate that is about to expire
+  requests that failed in that time, as in an outage
+  clients that ignored a refused SELECT in that time
+  a client's or a CA's certificate that is about to expire
   a memory limit that is too low for -sessions
 
 With -alive or -ready it checks only this process, for container health checks.

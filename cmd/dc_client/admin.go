@@ -26,6 +26,7 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	upstream.Add(reg, s.proxy.Status)
 	if source := s.opts.tls.Source(); source != nil {
 		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
+		metrics.AddCA(reg, source.CA)
 	}
 	if s.tickets != nil {
 		addTicketMetrics(reg, s.tickets)
@@ -33,7 +34,7 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", s.handleStatus)
 	mux.HandleFunc("GET /v1/overview", s.handleOverview)
-	s.sampler = metrics.NewSampler(reg, s.reportSymptoms, s.clients.Callers)
+	s.sampler = metrics.NewSampler(reg, s.newSampleHandler(), s.clients.Callers)
 	mux.Handle("GET /v1/figures", s.sampler)
 	web.Handle(mux)
 	mux.Handle("GET /metrics", metrics.Handler(reg))

@@ -31,3 +31,28 @@ func TestRefusalsCountAsFailures(t *testing.T) {
 		return nil
 	})
 }
+
+func TestOutageIsRemembered(t *testing.T) {
+	testutil.Large(t)
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
+	p := start(t, "-server", "UNIX:"+server, "-redis", "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
+	overview := func() (got admin.Proxy) {
+		getJSON(t, socket, "/v1/overview", &got)
+		return got
+	}
+	testutil.Eventually(t, "the statistics show failures", func() bool {
+		c := connect(t, p, "tcp", "listening for clients of Redis")
+		defer c.Close()
+		wantReply(t, c, "GET login\r\n", "-UNAVAILABLE")
+		return overview().Recent.Failed > 5
+	})
+	serve(t, server, store.NewMemory(0))
+	testutil.Eventually(t, "the outage is over", func() bool {
+		return !slices.ContainsFunc(overview().Problems, admin.FailsCheck)
+	})
+	if got := overview().Problems; len(got) != 1 || got[0].Kind != "failed-requests" {
+		t.Errorf("the problems are %+v", got)
+	}
+}

@@ -31,6 +31,11 @@ func (o *options) describeLowMemory(limit int64, stored int) string {
 	default:
 		return ""
 	}
+	if o.memory { // The values are in memory too, and their size is unknown, so far fewer keys may fit.
+		return fmt.Sprintf("the memory limit of %s is too low, so the server may be killed as the store fills; with "+
+			"-memory, each key needs room for its value too: lower -sessions accordingly, or raise the container's "+
+			"limit or -memory-limit", bytesize.Format(limit))
+	}
 	return fmt.Sprintf("the memory limit of %s holds about %d keys, but %s, so the node may be killed as the store "+
 		"fills; lower -sessions on every node, or raise the container's limit or -memory-limit by %d bytes per "+
 		"further key", bytesize.Format(limit), fit, excess, memoryPerKey)

@@ -37,6 +37,7 @@ func (s *service) observe(reg *prometheus.Registry) {
 	}
 	if source := s.opts.tls.Source(); source != nil {
 		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
+		metrics.AddCA(reg, source.CA)
 	}
 	s.admin.Handle("GET /metrics", metrics.Handler(reg))
 	stats := &statsPublisher{opts: s.opts, back: s.back, symptoms: s.clients.Symptoms,

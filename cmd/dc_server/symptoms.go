@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/core/symptom"
@@ -17,6 +19,10 @@ type statsPublisher struct {
 	symptoms    *symptom.Tracker
 	memoryLimit int64
 
+	// These fields are used only by the sampler's goroutine, which calls setLoad.
+	failures          admin.FailureRecorder
+	samplesSinceReady int // counts from when the node was first ready, up to startupSamples
+
 	mu          sync.Mutex
 	load        loadstats.Recent
 	evicted     uint64 // the highest count of evicted sessions so far
@@ -25,10 +31,30 @@ type statsPublisher struct {
 
 // setLoad publishes new load statistics.
 func (p *statsPublisher) setLoad(load *loadstats.Recent) {
+	p.recordFailures(load)
 	p.mu.Lock()
 	p.load = *load
 	p.mu.Unlock()
 	p.publish()
+}
+
+// startupSamples is the number of samples after which the load statistics no longer cover the node's startup.
+const startupSamples = metrics.RecentSamples + 1
+
+// recordFailures remembers failed requests, except those from before the node was first ready. Such failures are part
+// of a rolling restart, in which the proxies probe the node and use the others.
+func (p *statsPublisher) recordFailures(load *loadstats.Recent) {
+	switch {
+	case p.samplesSinceReady == startupSamples:
+		p.failures.Record(p.symptoms, load)
+	case p.samplesSinceReady > 0 || p.isReady():
+		p.samplesSinceReady++
+	}
+}
+
+func (p *statsPublisher) isReady() bool {
+	status := p.back.node.Status()
+	return status.Reason == "" && !admin.Leaderless(status)
 }
 
 // publish updates the warnings, and publishes them with the latest load statistics.
@@ -46,6 +72,9 @@ func (p *statsPublisher) publish() {
 	}
 	lowMemory := p.opts.describeLowMemory(p.memoryLimit, p.back.counter.Len())
 	p.symptoms.SetCondition(symptom.Symptom{Cause: symptom.LowMemory, Detail: lowMemory}, lowMemory != "")
+	if source := p.opts.tls.Source(); source != nil {
+		p.symptoms.CheckCA(source.CA())
+	}
 
 	recent := p.load
 	recent.Warnings = p.symptoms.Warnings()

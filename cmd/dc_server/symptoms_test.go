@@ -12,8 +12,11 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -85,10 +88,10 @@ func TestRefusedCommandsCauseWarnings(t *testing.T) {
 		{"Redis", "SELECT 4\r\nMULTI\r\nFLUSHDB\r\nEXEC", "dc_admin limit 4 -allow-flush"},
 		{"Redis", `EVAL "return redis.call('flushall')" 0`, "FLUSHALL was refused"},
 		{"Redis", "GEOADD secret 1 2 secret", "GEOADD was refused in the last ten minutes (one client is 127.0.0.1)"},
-		{"Redis", "SET secret " + large, "a limit on size"},
+		{"Redis", "SET secret " + large, "the -LIMIT error"},
 		{"Redis", "AUTH secret secret", "the password is wrong"},
 		{"memcached", "flush_all", "dc_admin limit 0 -allow-flush"},
-		{"memcached", "set secret 0 0 2000\r\n" + large, "the memcached command set was refused"},
+		{"memcached", "set secret 0 0 2000\r\n" + large, "larger than 1 MiB or -max-value"},
 	}
 	for _, c := range cases {
 		p.sendRepeatedly(c.protocol, c.request, 5)
@@ -99,6 +102,73 @@ func TestRefusedCommandsCauseWarnings(t *testing.T) {
 	if got := p.warnings(); strings.Contains(got, "secret") || strings.Count(got, "\n") != len(cases) {
 		t.Error(got)
 	}
+}
+
+func TestIgnoredRefusalOfSelectCausesWarning(t *testing.T) {
+	t.Parallel()
+	p := startObserved(t, "-redis", "IP:127.0.0.1:0")
+	send := func(commands string) { p.sendRepeatedly("Redis", strings.ReplaceAll(commands, "; ", "\r\n"), 1) }
+	for _, harmless := range []string{
+		"SELECT 15; DBSIZE; SELECT 16; DBSIZE; INFO keyspace; PING",
+		"SELECT 16; SELECT 0; GET a",
+		"SELECT 16; RESET; GET a",
+		"SELECT 16; MULTI; SELECT 1; EXEC; GET a",
+		"SELECT 16; PUBLISH news hello",
+		`EVAL "redis.pcall('select', 16)" 0; GET a`,
+	} {
+		send(harmless)
+		if got := p.warnings(); got != "" {
+			t.Fatalf("after %s: %s", harmless, got)
+		}
+	}
+	for db, commands := range []string{
+		"SELECT 20; GET a",
+		"SELECT 1; SELECT 300; MULTI; SET a b; EXEC",
+		"MULTI; SELECT 2; SELECT 20; EXEC; GET a",
+		`SELECT 3; SELECT -1; EVAL "return redis.call('get', 'a')" 0`,
+	} {
+		send(commands)
+		p.awaitWarning(fmt.Sprintf("refused SELECT and used database %d", db))
+	}
+}
+
+// A statusNode is a node with a fixed status.
+type statusNode struct {
+	admin.Node
+	status raftstore.Status
+}
+
+func (n *statusNode) Status() raftstore.Status { return n.status }
+
+func TestNodeRemembersFailuresOnlyAfterStartup(t *testing.T) {
+	node := &statusNode{}
+	p := &statsPublisher{back: &backend{node: node}, symptoms: symptom.NewTracker()}
+	for i, step := range []struct {
+		status        raftstore.Status
+		samples, want int
+	}{
+		{raftstore.Status{Role: raftstore.RoleCandidate}, 60, 0},
+		{raftstore.Status{Leader: "n2", Reason: "catching up"}, 60, 0},
+		{raftstore.Status{Leader: "n2"}, startupSamples, 0},
+		{raftstore.Status{Role: raftstore.RoleCandidate}, 1, 1},
+	} {
+		node.status = step.status
+		for range step.samples {
+			p.recordFailures(&loadstats.Recent{Requests: loadstats.Requests{Rate: 10, Failed: 10}})
+		}
+		if got := p.symptoms.List(); len(got) != step.want {
+			t.Fatalf("after step %d, the symptoms are %q", i, got)
+		}
+	}
+}
+
+func TestExpiringCAIsNamed(t *testing.T) {
+	t.Parallel()
+	ca := filepath.Join(t.TempDir(), "ca")
+	testutil.OK(t, tlsconf.InitCA(ca, "shop", time.Now().AddDate(-10, 0, 7)))
+	renew(t, ca, tlsconf.Node, "n1")
+	p := startObserved(t, "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(ca, "n1"))
+	p.awaitWarning(`the CA "shop" expires at`)
 }
 
 func TestEvictedSessionsCauseWarning(t *testing.T) {
@@ -164,8 +234,15 @@ func TestCheckWarnsOfLowMemory(t *testing.T) {
 		args := []string{"-check", "-memory", "-listen", "IP:127.0.0.1:0", "-memory-limit", "64MiB", "-sessions",
 			sessions}
 		testutil.OK(t, run(t.Context(), args, io.Discard, &stderr))
-		if strings.Contains(stderr.String(), "holds about 83886 keys") != wantWarning {
+		if strings.Contains(stderr.String(), "memory limit is too low") != wantWarning {
 			t.Errorf("with -sessions %s, the output is %q", sessions, &stderr)
+		}
+	}
+	for _, inMemory := range []bool{false, true} {
+		o := defaults()
+		o.memory = inMemory
+		if got := o.describeLowMemory(64<<20, 0); strings.Contains(got, "holds about 83886 keys") == inMemory {
+			t.Errorf("with -memory=%t, the advice is %q", inMemory, got)
 		}
 	}
 	unlimited := defaults()

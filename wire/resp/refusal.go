@@ -33,7 +33,7 @@ const (
 
 // refusalReasons maps the error code of each kind of refusal to the explanation that is logged with it.
 var refusalReasons = map[string]string{
-	reply.CodeLimit:       "the command exceeds a limit on size, memory or time",
+	reply.CodeLimit:       "the command exceeds a limit on size, memory or time, which its error reply names",
 	reply.CodeOverloaded:  "other clients are using the memory or the slots that the command needs",
 	reply.CodeForbidden:   "the settings forbid the command; to allow FLUSHDB, run: dc_admin limit DB -allow-flush",
 	reply.CodeUnavailable: "the store did not respond, and the command had no effect",

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"strings"
+	"time"
 
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/core/symptom"
@@ -37,7 +38,24 @@ func (c *tableRow) usesData() bool {
 	if strings.HasPrefix(c.Name, "geo") || c.Name == "swapdb" || c.Name == "migrate" {
 		return true
 	}
-	return c.Writes || c.Keys != command.NoKeys || c.MoreKeys != nil || c.channels != 0
+	return c.usesKeys() || c.channels != 0
+}
+
+func (c *tableRow) usesKeys() bool { return c.Writes || c.Keys != command.NoKeys || c.MoreKeys != nil }
+
+// trackWrongDatabase records a symptom if the command c, which follows a refused SELECT, uses keys. php-redis and
+// ioredis ignore the refusal, and stay in database 0. The refusal alone is no symptom, because tools count the
+// databases by selecting one after the other.
+func (cc *clientConn) trackWrongDatabase(c *tableRow) {
+	// Channels belong to no database, and the commands of an EXEC were checked when they were queued.
+	if !c.usesKeys() || c.channels != 0 || c.Name == "exec" {
+		return
+	}
+	if time.Since(cc.wrongDatabaseAt) < time.Second { // Keep the tracker's lock off the path of most commands.
+		return
+	}
+	cc.wrongDatabaseAt = time.Now()
+	serve.AddSymptom(cc.conn, symptom.Symptom{Cause: symptom.NoSuchDatabase, DB: cc.db}, 1)
 }
 
 // symptomOf returns the symptom for an error reply with the given code to the command c in database db, if there is

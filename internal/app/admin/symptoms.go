@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -50,20 +51,38 @@ func clientProblems(s raftstore.Status, members []raftstore.Member) (found []loa
 	return found
 }
 
-// minFailureRate is how many requests per second must fail for a warning, so that a single failure causes none.
-const minFailureRate = 2
-
-// KeepsFailing reports whether the statistics r call for the symptom symptom.FailingRequests.
-func KeepsFailing(r *loadstats.Recent) bool {
-	return r.Failed-r.Refused >= minFailureRate && len(FailingRequests("", r)) > 0
+// A FailureRecorder turns a daemon's failed requests into the symptom symptom.FailingRequests, which outlasts the
+// outage. The zero value is ready to use. It is not safe for concurrent use.
+type FailureRecorder struct {
+	unrecorded float64 // the fraction of a failed request that is left over from earlier calls
 }
 
-// FailureWarnings returns a warning for each member whose requests keep failing. An Overview does not need these
-// warnings, because it has the problems of [FailingRequests].
+// Record adds the failures in r to t, if they are a problem according to [FailingRequests]. Call it once per second, so
+// that the rates add up to the number of failed requests.
+func (f *FailureRecorder) Record(t *symptom.Tracker, r *loadstats.Recent) {
+	if len(FailingRequests("", r)) == 0 {
+		return
+	}
+	f.unrecorded += r.Failed - r.Refused
+	failed := max(0, math.Round(f.unrecorded))
+	f.unrecorded -= failed
+	t.Add(symptom.Symptom{Cause: symptom.FailingRequests}, uint64(failed))
+}
+
+// minFailureRate is how many requests per second must fail for FailureWarnings, so that a single failure causes none.
+const minFailureRate = 2
+
+// FailureWarnings returns a warning for each member whose requests keep failing, unless the member has that warning
+// itself. Version 0.8.0 and earlier never have it. An Overview does not need these warnings, because it has the
+// problems of [FailingRequests].
 func FailureWarnings(members []raftstore.Member) (found []loadstats.Problem) {
 	failing := symptom.Symptom{Cause: symptom.FailingRequests}
 	for _, m := range members {
-		if m.Recent != nil && KeepsFailing(m.Recent) {
+		r := m.Recent
+		if r == nil || slices.Contains(r.Warnings[failing.Kind()], failing.String()) {
+			continue
+		}
+		if r.Failed-r.Refused >= minFailureRate && len(FailingRequests("", r)) > 0 {
 			found = append(found, warning(m.Name, failing.Kind(), "%v", failing))
 		}
 	}

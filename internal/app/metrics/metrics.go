@@ -6,6 +6,7 @@
 package metrics
 
 import (
+	"crypto/x509"
 	"net/http"
 	"runtime"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"
@@ -127,9 +129,25 @@ func AddFeed(reg prometheus.Registerer, feed store.FeedCounter) {
 // AddCertificate registers gauges for the remaining and total validity of the program's certificate, in days.
 func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() float64) {
 	reg.MustRegister(Collector(func(out Out) {
-		out.Gauge("certificate_days_left", "Days until this program's certificate expires.", daysLeft())
-		out.Gauge("certificate_lifetime_days", "The whole validity period of this program's certificate, in days.",
+		out.Gauge("certificate_days_left", "Days until this program's certificate or its CA expires.", daysLeft())
+		out.Gauge("certificate_lifetime_days",
+			"The whole validity period of this program's certificate, or of its CA if that expires first, in days.",
 			lifetimeDays())
+	}))
+}
+
+// AddCA registers the same gauges as [AddCertificate] for the CA that current returns, unless that is nil.
+func AddCA(reg prometheus.Registerer, current func() *x509.Certificate) {
+	reg.MustRegister(Collector(func(out Out) {
+		ca := current()
+		if ca == nil {
+			return
+		}
+		name := tlsconf.CAName(ca)
+		out.Gauge("certificate_ca_days_left", "Days until the first CA in this program's certificate chain expires.",
+			time.Until(ca.NotAfter).Hours()/24, "ca", name)
+		out.Gauge("certificate_ca_lifetime_days", "The whole validity period of the CA that expires first, in days.",
+			ca.NotAfter.Sub(ca.NotBefore).Hours()/24, "ca", name)
 	}))
 }
 

@@ -2,6 +2,7 @@ package metrics_test
 
 import (
 	"context"
+	"crypto/x509"
 	"io"
 	"log/slog"
 	"net/http"
@@ -95,6 +96,7 @@ func frontendRegistry(t *testing.T) *prometheus.Registry {
 	t.Cleanup(func() { store.Close() })
 	s, reg := frontend.New(opts, nil), metrics.New()
 	metrics.AddCertificate(reg, func() float64 { return 300 }, func() float64 { return 365 })
+	metrics.AddCA(reg, func() *x509.Certificate { return new(x509.Certificate) })
 	testutil.OK(t, s.Open(frontend.Config{Store: store, Logger: slog.New(slog.DiscardHandler), Registry: reg}))
 	t.Cleanup(func() { testutil.OK(t, s.Shutdown(context.WithoutCancel(t.Context()))) })
 	return reg

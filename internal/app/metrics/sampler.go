@@ -22,8 +22,8 @@ import (
 
 const (
 	sampleInterval = time.Second
-	// recentSamples is how many one-second samples the recent statistics (loadstats.Recent) cover.
-	recentSamples  = 5
+	// RecentSamples is how many one-second samples the recent statistics (loadstats.Recent) cover.
+	RecentSamples  = 5
 	samplesPerStep = 10  // samplesPerStep is how many one-second samples each point of the history covers.
 	historySteps   = 360 // number of history points kept, one hour in total
 	// slowWriteSamples is how many seconds of history are searched for the highest write latency.
@@ -78,7 +78,7 @@ func (s *Sampler) add(next *sample, endsStep bool) {
 	if len(s.samples) > samplesPerStep+1 {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
-	now, protocols := next.since(s.samples[max(0, len(s.samples)-1-recentSamples)])
+	now, protocols := next.since(s.samples[max(0, len(s.samples)-1-RecentSamples)])
 	now.Slowest = s.slowest(next, s.samples[max(0, len(s.samples)-2)])
 	if s.onSample != nil {
 		s.onSample(&now)

@@ -63,8 +63,7 @@ func (c *Conn) trackCertificate(handshakeErr error) {
 		return
 	}
 	if id, err := tlsconf.IdentityOf(cert); err == nil {
-		validity := symptom.Validity{From: cert.NotBefore, Until: cert.NotAfter}
-		c.s.symptoms.Presented(c, describeClient(id.Name, c.nc), validity)
+		c.s.symptoms.Presented(c, describeClient(id.Name, c.nc), symptom.ValidityOf(cert))
 	}
 }
 

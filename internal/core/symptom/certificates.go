@@ -1,6 +1,7 @@
 package symptom
 
 import (
+	"crypto/x509"
 	"time"
 
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -21,9 +22,26 @@ type Validity struct {
 	Until time.Time `json:"until"`
 }
 
+// ValidityOf returns the validity period of c, or the zero Validity if c is nil.
+func ValidityOf(c *x509.Certificate) Validity {
+	if c == nil {
+		return Validity{}
+	}
+	return Validity{From: c.NotBefore, Until: c.NotAfter}
+}
+
 // IsExpiring reports whether the certificate has expired or soon will. It returns false for the zero Validity.
 func (v Validity) IsExpiring() bool {
 	return !v.Until.IsZero() && time.Until(v.Until) < tlsconf.WarningPeriod(v.From, v.Until)
+}
+
+// CheckCA records whether ca, the result of [tlsconf.Source.CA], has expired or soon will.
+func (t *Tracker) CheckCA(ca *x509.Certificate) {
+	s := Symptom{Cause: ExpiringCA}
+	if ca != nil {
+		s.CA, s.Expires = tlsconf.CAName(ca), ca.NotAfter
+	}
+	t.SetCondition(s, ValidityOf(ca).IsExpiring())
 }
 
 // A certificate is the one that a client has presented or reported last. So a renewal ends the warning, even if older
@@ -58,7 +76,7 @@ func (t *Tracker) Presented(conn Conn, client string, v Validity) {
 func (t *Tracker) Closed(conn Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.reports, conn)
+	t.setReport(conn, nil)
 	if c := t.presented[conn]; c != nil {
 		delete(t.presented, conn)
 		c.conns--

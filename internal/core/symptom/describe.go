@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
 // recently puts the [Window] into words.
 const recently = "in the last ten minutes"
+
+const expiryLayout = "2006-01-02 15:04 UTC"
 
 // String says who is affected, why, and what the operator can do.
 func (s Symptom) String() string {
@@ -21,7 +25,12 @@ func (s Symptom) String() string {
 func (s Symptom) describe() string {
 	switch s.Cause {
 	case FailingRequests:
-		return "requests are failing, because the cluster is full or does not respond in time; the log has the errors"
+		return "requests failed " + recently + ", because the cluster was full or did not respond in time; the log " +
+			"has the errors"
+	case NoSuchDatabase:
+		return fmt.Sprintf("a Redis client ignored a refused SELECT and used database %d instead %s%s, so "+
+			"applications may share keys and logins; give each application its own database from 0 to 15",
+			s.DB, recently, s.example())
 	case ConnectionLimit:
 		return fmt.Sprintf("%s connections were refused %s%s: the limit of %d was reached; raise the open-file limit "+
 			"(LimitNOFILE or ulimit -n) and restart, or let clients keep fewer connections",
@@ -48,6 +57,8 @@ func (s Symptom) describe() string {
 		return "keys were evicted " + recently + ", and logins may be among them: the store is full; raise -sessions"
 	case Certificate:
 		return s.describeCertificate()
+	case ExpiringCA:
+		return s.describeCA()
 	case LowMemory:
 		return s.Detail
 	}
@@ -75,8 +86,7 @@ func (s Symptom) explainRefusal() string {
 	case NotYet:
 		return "a node or proxy is too old for it; finish the upgrade, which dc_admin status shows"
 	case OverLimit:
-		return "a limit on size, memory or time was exceeded; let the application send less at once " +
-			"(reference/differences.md lists the limits)"
+		return s.explainLimit()
 	case Damaged:
 		return "a stored value cannot be decoded; run dc_admin verify, and delete the key"
 	case WrongPassword:
@@ -88,12 +98,36 @@ func (s Symptom) explainRefusal() string {
 	}
 }
 
+// explainLimit says which limit the refused requests have exceeded, or where to find that out.
+func (s Symptom) explainLimit() string {
+	switch s.Protocol {
+	case Memcached:
+		return "the value is larger than 1 MiB or -max-value; let the application store less under one key"
+	case Sessiond:
+		return "a TLS session was empty or larger than 512 bytes, so its client needs a full handshake"
+	case Distcache:
+		return "a session needs an ID of 1 to 64 bytes, data of 1 byte to 32 KiB, and a TTL of at most 7 days; the " +
+			"label status of distcache_requests_total says which limit was exceeded"
+	}
+	return "a limit on size, memory or time was exceeded, such as -max-value or 4 MiB per command; the -LIMIT error " +
+		`that the application got names the limit (see "Size limits" in reference/differences.md)`
+}
+
+func (s Symptom) describeCA() string {
+	verb := "expires"
+	if time.Now().After(s.Expires) {
+		verb = "expired"
+	}
+	return fmt.Sprintf("the certificate of the CA %q %s at %s, and with it all certificates that it has issued; %s",
+		s.CA, verb, s.Expires.UTC().Format(expiryLayout), tlsconf.CARemedy)
+}
+
 func (s Symptom) describeCertificate() string {
 	state := "expires at %s, after which it cannot reconnect"
 	if time.Now().After(s.Expires) {
 		state = "expired at %s, so it cannot reconnect"
 	}
-	state = fmt.Sprintf(state, s.Expires.UTC().Format("2006-01-02 15:04 UTC"))
+	state = fmt.Sprintf(state, s.Expires.UTC().Format(expiryLayout))
 	const remedy = "; renew it with dc_admin certs new -force"
 	if s.Client == "" {
 		return "this proxy's certificate " + state + remedy

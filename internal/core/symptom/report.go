@@ -11,7 +11,8 @@ import (
 const ReportPrefix = "distcache: this proxy reports the following symptoms of its own clients: "
 
 const (
-	maxReports     = 256      // maxReports limits the number of connections whose symptoms a server keeps.
+	maxReported    = 4096     // maxReported limits the symptoms that a server keeps from all reports together.
+	maxCAName      = 64       // maxCAName limits the length of a reported Symptom.CA.
 	maxPerReport   = 16       // maxPerReport limits the symptoms in one report.
 	maxReportBytes = 12 << 10 // maxReportBytes is more than maxPerReport valid symptoms need.
 )
@@ -50,23 +51,33 @@ func (t *Tracker) Receive(conn Conn, proxy string, text []byte) {
 	for _, s := range r.Symptoms {
 		if s.isReportable() && len(list) < maxPerReport {
 			s.Proxy = proxy
+			s.CA = notInName.ReplaceAllString(s.CA[:min(len(s.CA), maxCAName)], "_")
+			s.Expires = s.Expires.UTC() // Symptoms are compared with ==.
 			list = append(list, s)
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.reports, conn)
-	if len(list) > 0 && len(t.reports) < maxReports {
-		t.reports[conn] = list
-	}
+	t.setReport(conn, list)
 	if c := t.presented[conn]; c != nil && !r.Certificate.Until.IsZero() {
 		c.Validity = r.Certificate
+	}
+}
+
+// setReport replaces the symptoms that were reported on conn. The caller holds t.mu.
+func (t *Tracker) setReport(conn Conn, list []Symptom) {
+	t.reported -= len(t.reports[conn])
+	delete(t.reports, conn)
+	if len(list) > 0 && t.reported+len(list) <= maxReported {
+		t.reports[conn] = list
+		t.reported += len(list)
 	}
 }
 
 // Any client can send a report, so it may contain only names, and no text of its own for the operator. clientPattern
 // matches the names that package serve gives to clients.
 var (
+	notInName      = regexp.MustCompile(`[^\w.-]`)
 	commandPattern = regexp.MustCompile(`^[\w|-]{0,32}$`)
 	clientPattern  = regexp.MustCompile(
 		`^([\w.-]{1,64} at )?([[:xdigit:].:]{0,45}|process \d{1,10} of user \d{1,10}|a local process)$`)

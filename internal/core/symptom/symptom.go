@@ -19,6 +19,7 @@ const (
 	FlushForbidden  Cause = "flush"
 	Forbidden       Cause = "forbidden"
 	Unsupported     Cause = "unsupported"
+	NoSuchDatabase  Cause = "database"
 	NotYet          Cause = "not-yet"
 	OverLimit       Cause = "limit"
 	Damaged         Cause = "damaged"
@@ -35,6 +36,7 @@ const (
 	Evicted         Cause = "evicted"
 	EvictedKeys     Cause = "evicted-keys"
 	Certificate     Cause = "certificate"
+	ExpiringCA      Cause = "ca"
 	LowMemory       Cause = "memory"
 )
 
@@ -70,6 +72,7 @@ var rules = map[Cause]rule{
 	FlushForbidden:  {kind: KindRefusedRequests, minEvents: repeatedly},
 	Forbidden:       {kind: KindRefusedRequests, minEvents: repeatedly},
 	Unsupported:     {kind: KindRefusedRequests, minEvents: repeatedly},
+	NoSuchDatabase:  {kind: KindRefusedRequests, minEvents: 1},
 	NotYet:          {kind: KindRefusedRequests, minEvents: repeatedly},
 	OverLimit:       {kind: KindRefusedRequests, minEvents: repeatedly},
 	Damaged:         {kind: KindRefusedRequests, minEvents: 1},
@@ -77,7 +80,7 @@ var rules = map[Cause]rule{
 	NoPermission:    {kind: KindRefusedRequests, minEvents: repeatedly},
 	AccessRules:     {kind: KindRefusedRequests, minEvents: repeatedly, nodeOnly: true},
 	Overloaded:      {kind: KindOverload, minEvents: repeatedly},
-	FailingRequests: {kind: KindFailedRequests},
+	FailingRequests: {kind: KindFailedRequests, minEvents: repeatedly},
 	ConnectionLimit: {kind: KindRefusedConnections, minEvents: 1},
 	Displaced:       {kind: KindDisconnected, minEvents: 1, nodeOnly: true},
 	Stalled:         {kind: KindDisconnected, minEvents: repeatedly},
@@ -86,6 +89,7 @@ var rules = map[Cause]rule{
 	Evicted:         {kind: KindSessionEviction, minEvents: 1, nodeOnly: true},
 	EvictedKeys:     {kind: KindSessionEviction, minEvents: 1, nodeOnly: true},
 	Certificate:     {kind: KindClientCertificate},
+	ExpiringCA:      {kind: KindClientCertificate},
 	LowMemory:       {kind: KindMemoryLimit, nodeOnly: true},
 }
 
@@ -111,6 +115,7 @@ type Symptom struct {
 	// Client names one of the affected clients. For a proxy's own certificate, it is empty.
 	Client  string    `json:"client,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // when the certificate expires
+	CA      string    `json:"ca,omitempty"`     // the name of the CA that expires
 	// Proxy names the proxy that has reported the symptom. It is empty for a symptom of this process.
 	Proxy string `json:"-"`
 	// Detail is a part of the description, for the causes that only nodes have.

@@ -27,6 +27,7 @@ type Tracker struct {
 	certificates map[string]*certificate // by the client's name
 	presented    map[Conn]*certificate
 	reports      map[Conn][]Symptom
+	reported     int // the number of symptoms in reports
 }
 
 // A history holds the latest events of one symptom.
@@ -146,6 +147,7 @@ func compare(a, b Symptom) int {
 		cmp.Compare(a.Command, b.Command),
 		cmp.Compare(a.DB, b.DB),
 		cmp.Compare(a.Client, b.Client),
+		cmp.Compare(a.CA, b.CA),
 		cmp.Compare(a.Detail, b.Detail))
 }
 
@@ -167,7 +169,7 @@ func abridge(list []Symptom) (kept []Symptom, omitted map[Cause]int) {
 // Warnings returns the descriptions of the current symptoms by kind. Their number is bounded.
 func (t *Tracker) Warnings() map[string][]string {
 	warnings := make(map[string][]string)
-	list, omitted := abridge(t.List())
+	list, omitted := abridge(mergeProxies(t.List()))
 	for i, s := range list {
 		text := s.String()
 		isLastOfCause := i+1 == len(list) || list[i+1].Cause != s.Cause

@@ -1,6 +1,7 @@
 package symptom
 
 import (
+	"crypto/x509"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,20 +103,52 @@ func TestInvalidReportsAreIgnored(t *testing.T) {
 	}
 }
 
-func TestManyProxiesDoNotHideOtherCauses(t *testing.T) {
-	tracker := NewTracker()
-	for conn := range 2 * maxReports {
-		send(tracker, conn, fmt.Sprint("web", conn), EncodeReport([]Symptom{flush}, Validity{}))
+func TestManyProxiesDoNotHideOtherWarnings(t *testing.T) {
+	tracker, other := NewTracker(), flush
+	other.DB = 2
+	for conn := range 1000 {
+		common := flush
+		common.Client = fmt.Sprintf("process %d of user 33", conn)
+		send(tracker, conn, fmt.Sprintf("web%03d", conn/2), EncodeReport([]Symptom{common}, Validity{}))
 	}
-	tracker.Add(Symptom{Cause: Unsupported, Protocol: Redis, Command: "geoadd"}, repeatedly)
+	send(tracker, "last", "worker", EncodeReport([]Symptom{other}, Validity{}))
+	tracker.Add(flush, repeatedly)
 	got := tracker.Warnings()[KindRefusedRequests]
-	if len(got) != maxPerCause+1 {
-		t.Fatalf("there are %d warnings", len(got))
-	}
-	more := fmt.Sprintf("and %d more", maxReports-maxPerCause)
-	if !strings.Contains(got[maxPerCause-1], more) || !strings.Contains(got[maxPerCause], "GEOADD") {
+	want := []string{"the Redis command", "proxy web000, web001, web002 and 497 more: ", "proxy worker: "}
+	if !slices.EqualFunc(got, want, strings.HasPrefix) {
 		t.Errorf("the warnings are %q", got)
 	}
+}
+
+func TestReportsAndWarningsAreBounded(t *testing.T) {
+	tracker := NewTracker()
+	for conn := range maxReported + 1 {
+		s := Symptom{Cause: Unsupported, Command: fmt.Sprint(conn)}
+		send(tracker, conn, "web1", EncodeReport([]Symptom{s}, Validity{}))
+	}
+	got := tracker.Warnings()[KindRefusedRequests]
+	more := fmt.Sprintf("and %d more", maxReported-maxPerCause)
+	if len(got) != maxPerCause || !strings.Contains(got[maxPerCause-1], more) {
+		t.Errorf("the warnings are %q", got)
+	}
+	tracker.Closed(0)
+	send(tracker, "new", "web2", EncodeReport([]Symptom{flush}, Validity{}))
+	if n := len(tracker.List()); n != maxReported {
+		t.Errorf("there are %d symptoms after one proxy has replaced another", n)
+	}
+}
+
+func TestProxyReportsOnlyTheNameOfItsCA(t *testing.T) {
+	proxy, node := NewTracker(), NewTracker()
+	ca := &x509.Certificate{NotAfter: time.Now().UTC().Add(time.Hour)}
+	ca.Subject.CommonName = "Web CA\n" + strings.Repeat("x", 100)
+	proxy.CheckCA(ca)
+	send(node, 1, "web1", EncodeReport(proxy.List(), Validity{}))
+	name := "Web_CA_" + strings.Repeat("x", maxCAName-len("Web_CA_"))
+	wantList(t, node, Symptom{Cause: ExpiringCA, CA: name, Expires: ca.NotAfter, Proxy: "web1"})
+	ca.NotAfter = ca.NotAfter.AddDate(1, 0, 0)
+	proxy.CheckCA(ca)
+	wantList(t, proxy)
 }
 
 func TestEveryCauseHasItsOwnDescription(t *testing.T) {

@@ -64,6 +64,8 @@ func explain(err error) string {
 		// crypto/x509 also reports Expired for a certificate that is not valid yet.
 		if c := invalid.Cert; c != nil && time.Now().Before(c.NotBefore) {
 			return fmt.Sprintf("the peer's certificate is not valid before %s", c.NotBefore.UTC().Format(time.RFC3339))
+		} else if c != nil && c.IsCA {
+			return describeExpiredCA(c)
 		} else if c != nil {
 			return fmt.Sprintf("the peer's certificate expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
 		}

@@ -48,6 +48,8 @@ type credentials struct {
 	identity Identity         // identity is the cluster, role and name that the certificate states.
 	pool     *x509.CertPool   // pool holds the CA certificates. It is nil if no CA is configured.
 	readAt   time.Time        // readAt is when cert was verified.
+
+	ca *x509.Certificate // ca is the result of [Source.CA].
 }
 
 // A Source holds a program's certificate, private key and CA certificate, and can reload them from disk. It is safe for
@@ -142,14 +144,19 @@ func (f Files) read(now time.Time) (*credentials, error) {
 		return nil, withRemedy(fmt.Errorf("%s: %w", f.Cert, err),
 			`Use "dc_admin certs new", or ask your CA to add the URI as a subject alternative name.`)
 	}
+	if err := checkCAExpiry(m.pool, certificates(cert), now); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Cert, err)
+	}
 	if err := checkValidityPeriod(cert.Leaf, now); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Cert, err)
 	}
 	if m.pool != nil {
-		if _, err := verify(m.pool, certificates(cert), x509.ExtKeyUsageAny, now); err != nil {
+		chains, err := verify(m.pool, certificates(cert), x509.ExtKeyUsageAny, now)
+		if err != nil {
 			return nil, withRemedy(fmt.Errorf("%s is not signed by the CA of %s: %w", f.Cert, f.CA, err),
 				"Copy the certificate, its key and ca.pem again, all from the same CA.")
 		}
+		m.ca = limitingCA(chains)
 	}
 	m.cert = &cert
 	return m, nil
@@ -242,23 +249,32 @@ func verify(pool *x509.CertPool, certs []*x509.Certificate, use x509.ExtKeyUsage
 // Identity returns the identity in the loaded certificate, or the zero Identity if there is no certificate.
 func (s *Source) Identity() Identity { return s.current.Load().identity }
 
-// NotAfter returns when the loaded certificate expires, or the zero time if there is no certificate.
+// Leaf returns the loaded certificate, or nil if there is none. The caller must not modify the result.
+func (s *Source) Leaf() *x509.Certificate {
+	if c := s.current.Load().cert; c != nil {
+		return c.Leaf
+	}
+	return nil
+}
+
+// NotAfter returns when the loaded certificate or its CA expires, whichever is sooner. It returns the zero time if
+// there is no certificate.
 func (s *Source) NotAfter() time.Time {
-	if c := s.current.Load().cert; c != nil {
-		return c.Leaf.NotAfter
+	if c := s.current.Load().firstToExpire(); c != nil {
+		return c.NotAfter
 	}
 	return time.Time{}
 }
 
-// NotBefore returns when the loaded certificate becomes valid, or the zero time if there is no certificate.
+// NotBefore returns the start of the validity period that ends at [Source.NotAfter].
 func (s *Source) NotBefore() time.Time {
-	if c := s.current.Load().cert; c != nil {
-		return c.Leaf.NotBefore
+	if c := s.current.Load().firstToExpire(); c != nil {
+		return c.NotBefore
 	}
 	return time.Time{}
 }
 
-// LifetimeDays returns the length of the loaded certificate's validity period, in days.
+// LifetimeDays returns the number of days from [Source.NotBefore] to [Source.NotAfter].
 func (s *Source) LifetimeDays() float64 { return s.NotAfter().Sub(s.NotBefore()).Hours() / 24 }
 
 // ReloadError returns why the files on disk were refused, or "" if they are in use.
@@ -269,7 +285,7 @@ func (s *Source) ReloadError() string {
 	return ""
 }
 
-// DaysLeft returns the number of days until the loaded certificate expires.
+// DaysLeft returns the number of days until [Source.NotAfter].
 func (s *Source) DaysLeft() float64 { return s.NotAfter().Sub(s.now()).Hours() / 24 }
 
 // Reload reads the files again. If they are unusable, it returns an error and the previous certificates stay in use.
@@ -349,11 +365,24 @@ func (s *Source) poll() {
 				"error", err, "cure", Remedy(err))
 		}
 	}
-	now, period := s.now(), WarningPeriod(s.NotBefore(), s.NotAfter())
-	expiresSoon := s.current.Load().cert != nil && s.NotAfter().Sub(now) < period
-	if expiresSoon && now.Sub(s.lastExpiryWarning) > min(period, 24*time.Hour) {
-		s.lastExpiryWarning = now
-		s.log.Warn("the certificate is about to expire", "identity", s.Identity(), "days", int(s.DaysLeft()), "expires",
-			s.NotAfter().UTC().Format(time.RFC3339))
+	s.warnOfExpiry()
+}
+
+// warnOfExpiry logs a warning if the certificate or its CA is about to expire. The caller must hold s.mu.
+func (s *Source) warnOfExpiry() {
+	now, lastWarning := s.now(), s.lastExpiryWarning
+	warnIfDue := func(c *x509.Certificate, message string, args ...any) {
+		left, period := c.NotAfter.Sub(now), WarningPeriod(c.NotBefore, c.NotAfter)
+		if left < period && now.Sub(lastWarning) > min(period, 24*time.Hour) {
+			s.lastExpiryWarning = now
+			args = append(args, "days", int(left.Hours()/24), "expires", c.NotAfter.UTC().Format(time.RFC3339))
+			s.log.Warn(message, args...)
+		}
+	}
+	if leaf := s.Leaf(); leaf != nil {
+		warnIfDue(leaf, "the certificate is about to expire", "identity", s.Identity())
+	}
+	if ca := s.CA(); ca != nil {
+		warnIfDue(ca, "the certificate of a CA is about to expire", "ca", CAName(ca), "cure", CARemedy)
 	}
 }

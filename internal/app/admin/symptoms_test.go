@@ -1,0 +1,56 @@
+package admin
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/raftstore"
+)
+
+func TestFailuresAreRemembered(t *testing.T) {
+	for name, c := range map[string]struct {
+		rate, failed, refused float64 // per second
+		seconds, want         int
+	}{
+		"an outage":                    {rate: 100, failed: 100, seconds: 1, want: 1},
+		"an outage of a quiet site":    {rate: 0.2, failed: 0.2, seconds: 30, want: 1},
+		"a single failure":             {rate: 0.2, failed: 0.2, seconds: 5},
+		"rare failures of a busy site": {rate: 1000, failed: 5, seconds: 30},
+		"refusals":                     {rate: 100, failed: 100, refused: 100, seconds: 30},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tracker := symptom.NewTracker()
+			load := loadstats.Recent{Requests: loadstats.Requests{Rate: c.rate, Failed: c.failed}, Refused: c.refused}
+			var recorder FailureRecorder
+			for range c.seconds {
+				recorder.Record(tracker, &load)
+				time.Sleep(time.Second)
+			}
+			time.Sleep(symptom.Window - time.Minute)
+			if got := tracker.List(); len(got) != c.want {
+				t.Errorf("%s: the symptoms are %q", name, got)
+			}
+			time.Sleep(time.Minute)
+			if got := tracker.List(); len(got) != 0 {
+				t.Errorf("%s: the symptoms %q remain", name, got)
+			}
+		})
+	}
+}
+
+func TestFailuresAreReportedOnce(t *testing.T) {
+	load := loadstats.Recent{Requests: loadstats.Requests{Rate: 100, Failed: 100}}
+	members := []raftstore.Member{{Name: "n1", Process: raftstore.Process{Recent: &load}}}
+	if got := FailureWarnings(members); len(got) != 1 {
+		t.Errorf("an older node has the warnings %v", got)
+	}
+	tracker := symptom.NewTracker()
+	new(FailureRecorder).Record(tracker, &load)
+	load.Warnings = tracker.Warnings()
+	if got := FailureWarnings(members); len(got) != 0 {
+		t.Errorf("the node's own warning is repeated: %v", got)
+	}
+}
