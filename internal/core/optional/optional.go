@@ -65,7 +65,7 @@ func Of(s any) (i Interfaces) {
 	i.Witness, _ = i.Sender.(witness.Node)
 	i.Counter, _ = s.(store.Counter)
 	i.Expiring, _ = s.(ExpiringCounter)
-	i.Guide, _ = s.(store.Guide)
+	i.Guide = find[store.Guide](s) // Proxies learn the cluster ID only with the routing hint.
 	i.Cluster, i.Topology = find[clusterid.Source](s), find[topology.Source](s)
 	i.Guard = access.GuardOf(find[access.Source](s))
 	return i

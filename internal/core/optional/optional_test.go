@@ -1,0 +1,80 @@
+package optional_test
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/distcache/distcache/internal/core/optional"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/wire/store"
+)
+
+type backend interface {
+	store.Wide
+	store.Feed
+}
+
+// A wrapper wraps a store as docs/go.md advises.
+type wrapper struct{ backend }
+
+func (w wrapper) Unwrap() store.Store { return w.backend }
+
+// keptByWrapper says for each field of optional.Interfaces whether a wrapper keeps it.
+var keptByWrapper = map[string]bool{
+	// The wrapper has these methods itself.
+	"Records":  true,
+	"Keyspace": true,
+	"Wide":     true,
+	"Feed":     true,
+
+	// These carry no data requests, and are found through Unwrap.
+	"Guide":    true,
+	"Cluster":  true,
+	"Topology": true,
+	"Guard":    true,
+
+	// Requests would bypass the wrapper.
+	"Async":     false,
+	"Sequencer": false,
+	"Batcher":   false,
+	"Sender":    false,
+	"Node":      false,
+
+	"Registrar":   false, // The wrapper's additional writes would share one request ID.
+	"Witness":     false, // The wrapper's additional reads would share one proof.
+	"NonBlocking": false, // The wrapper may block.
+
+	// The wrapper may present other entries than the store holds.
+	"Counter":  false,
+	"Expiring": false,
+}
+
+// TestWrapper checks which optional interfaces of a node or a proxy pass one wrapper or two.
+func TestWrapper(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		backends := []backend{testcluster.Start(t, 1).Leader().Store, new(proxy.Proxy)}
+		for field := range reflect.TypeFor[optional.Interfaces]().Fields() {
+			want, listed := keptByWrapper[field.Name]
+			if !listed {
+				t.Errorf("decide whether a wrapper keeps %s, and add it to keptByWrapper", field.Name)
+				continue
+			}
+			has := func(s backend) bool { return !reflect.ValueOf(optional.Of(s)).FieldByName(field.Name).IsNil() }
+			tested := false
+			for _, b := range backends {
+				if !has(b) {
+					continue
+				}
+				tested = true
+				if once, twice := has(wrapper{b}), has(wrapper{wrapper{b}}); once != want || twice != want {
+					t.Errorf("%s of %T passes one wrapper: %t, and two: %t; want %t", field.Name, b, once, twice, want)
+				}
+			}
+			if !tested {
+				t.Errorf("no backend has %s", field.Name)
+			}
+		}
+	})
+}
