@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/lifetime"
 	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/virtualkey"
@@ -31,6 +32,7 @@ func (k keyspace) Read(ctx context.Context, names []store.Name, how store.How) (
 // Commit implements [store.Keyspace]. It converts exact expiry times to the cluster's clock, so that they hold however
 // late the commit is applied.
 func (k keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
+	parts = lifetime.FillTTLs(parts)
 	if slices.ContainsFunc(parts, func(p wire.Part) bool { return p.HasExactExpiry() }) {
 		now, err := k.clusterTime(ctx)
 		if err != nil {

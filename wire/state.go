@@ -63,7 +63,7 @@ const (
 // zero Condition always holds. Erasing a missing record returns NotOK regardless of the condition.
 type Condition struct {
 	If      If
-	Version uint64 // expected version; used only with IfVersion
+	Version uint64 // expected version; ignored unless If is IfVersion
 }
 
 // Check evaluates c against an existing record with the given version. It returns nil if c holds, and otherwise
@@ -98,13 +98,14 @@ type Record struct {
 	Drains bool
 
 	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. When KeepExpiry is set, the
-	// Timeout field should hold the approximate remaining TTL.
+	// Timeout field should hold the approximate remaining TTL. If there is no record to replace, Timeout applies.
 	KeepExpiry bool
 	// ExpiresAt is the record's expiry time in Unix milliseconds, or 0 if that is not known. Only a READ that asks for
 	// roots returns it. A write ignores it unless ExactExpiry is set.
 	ExpiresAt int64
-	// ExactExpiry makes a wide CHANGE store the record with the expiry time ExpiresAt. Timeout must still hold the
-	// approximate TTL; see [Record.Expiry].
+	// ExactExpiry makes a write store the record with the expiry time ExpiresAt. If Timeout is 0, this module's stores
+	// derive it from ExpiresAt. Otherwise, and in an encoded request, Timeout must hold the approximate TTL; see
+	// [Record.Expiry]. Only a wide CHANGE keeps the time exactly. Put converts the time to a TTL.
 	ExactExpiry bool
 	// FixedExpiry says that the exact expiry time is on the store's own clock, so that it holds however late the write
 	// is applied. Proxies and nodes set it. It needs cluster level 14.

@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/eviction"
+	"github.com/distcache/distcache/internal/core/lifetime"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/wire"
@@ -137,6 +138,7 @@ func (m *Memory) Add(_ context.Context, id, data []byte, timeout time.Duration) 
 
 // Put implements [Records].
 func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (version uint64, err error) {
+	r.Timeout = lifetime.TTL(&r)
 	if err := wire.CheckStore(key, &r); err != nil {
 		return 0, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/lifetime"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
@@ -84,6 +85,13 @@ func (m *Memory) keySetChanged(n itemKey) {
 // Commit implements [Keyspace]. If the store is full, Commit evicts other items, never the records that it has just
 // stored.
 func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
+	parts = lifetime.FillTTLs(parts)
+	for i := range parts {
+		p := &parts[i]
+		if p.Do.SetsExpiry() && (p.Timeout < 0 || p.Timeout > wire.MaxRecordTimeout) {
+			return 0, wire.TimeoutRange
+		}
+	}
 	delay, err := m.awaitReservations(ctx, parts...)
 	defer delay.Done()
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/distcache/distcache/internal/core/lifetime"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -46,15 +47,42 @@ const (
 	Clear
 )
 
-// A Change computes a record's new state for [Update]. old is nil if the record does not exist. The function may reuse
-// old.Value but must not modify it. It returns the record to store, nil to delete the record, or an error to leave the
-// record unchanged.
+// A Change computes a record's new state for [Update]. old is nil if the record does not exist. The function may set the
+// fields of old and return it, but must not modify the bytes of old.Value. It returns the record to store, nil to
+// delete the record, or an error to leave the record unchanged.
 type Change func(old *wire.Record) (*wire.Record, error)
 
+// apply calls change with a copy of old. In the result, Timeout alone holds the lifetime that change has asked for: it
+// equals old.Timeout if the record is to keep its expiry time.
+func (change Change) apply(old *wire.Record) (*wire.Record, error) {
+	var editable *wire.Record
+	if old != nil {
+		editable = new(*old)
+		editable.KeepExpiry, editable.ExactExpiry = false, false // A custom store may return those of the last write.
+	}
+	result, err := change(editable)
+	if err != nil || result == nil {
+		return nil, err
+	}
+	next := *result
+	switch {
+	case old == nil:
+	case next.KeepExpiry:
+		next.Timeout, next.ExactExpiry = old.Timeout, false
+	case next.ExactExpiry && next.ExpiresAt != 0 && next.Timeout == old.Timeout:
+		next.Timeout = 0 // The old TTL must not override the new expiry time.
+	}
+	next.Timeout = lifetime.TTL(&next)
+	next.ExactExpiry = false
+	return &next, nil
+}
+
 // Update atomically replaces the record under key with the result of change, using a compare-and-swap loop. If another
-// writer modifies the record first, Update calls change again with the newer record. If change leaves Timeout
-// unchanged, the record keeps its exact expiry time. Update returns the new version, or 0 if no record exists
-// afterwards.
+// writer modifies the record first, Update calls change again with the newer record. Update returns the new version, or
+// 0 if no record exists afterwards.
+//
+// The record keeps its exact expiry time if change sets KeepExpiry, or leaves Timeout and ExactExpiry unchanged. If
+// change returns a new record without any of these fields, the record never expires.
 //
 // After Disconnected, or the client package's ErrLost or ErrTimeout, it is unknown whether the record was replaced.
 // Calling Update again may then apply the change twice.
@@ -69,14 +97,13 @@ func Update(ctx context.Context, s Records, key []byte, change Change) (version 
 		case !errors.Is(err, wire.NotOK):
 			return 0, err
 		}
-		next, err := change(old)
+		next, err := change.apply(old)
 		switch {
 		case err != nil:
 			return 0, err
 		case next != nil:
-			r := *next
-			r.KeepExpiry = old != nil && r.Timeout == old.Timeout
-			version, err = s.Put(ctx, key, r, c)
+			next.KeepExpiry = old != nil && next.Timeout == old.Timeout
+			version, err = s.Put(ctx, key, *next, c)
 		case old == nil:
 			return 0, nil
 		default:

@@ -32,6 +32,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/lifetime"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -61,6 +62,8 @@ import (
 // Give a wrapper the method "Unwrap() Store", which returns the wrapped store. The server then finds a node's access
 // rules, cluster ID and members, and still sends all requests to the wrapper. Without that method, a node that has
 // access rules refuses the server's requests. It recognizes them by their context, so a wrapper must pass that on.
+//
+// A wrapper is no [Registrar], so a proxy does not retry its writes if their outcome is unknown.
 type Store interface {
 	// Add stores a session that expires after timeout. If an unexpired session with the same ID exists, Add leaves it
 	// unchanged and returns MatchingSession. It returns NotOK if the store is out of capacity. The caller must have
@@ -104,9 +107,10 @@ type Request struct {
 	KeepExpiry bool // whether Put keeps the existing record's expiry; see wire.Record
 }
 
-// PutRequest returns the Request that represents a call of [Records.Put] with the given arguments.
+// PutRequest returns the Request that represents a call of [Records.Put] with the given arguments. It converts an
+// exact expiry time to a TTL.
 func PutRequest(key []byte, r *wire.Record, c wire.Condition) *Request {
-	return &Request{Op: Put, ID: key, Data: r.Value, Timeout: r.Timeout, Flags: r.Flags, If: c,
+	return &Request{Op: Put, ID: key, Data: r.Value, Timeout: lifetime.TTL(r), Flags: r.Flags, If: c,
 		KeepExpiry: r.KeepExpiry}
 }
 

@@ -79,7 +79,7 @@ func applyUpdates(s Records, updates []*update) (n int) {
 		last, n = nil, 0
 		for valueBytes := 0; n < len(updates) && valueBytes <= maxBatchValueBytes; n++ {
 			u := updates[n]
-			next, err := u.change(old)
+			next, err := u.change.apply(old)
 			if err == nil && next != nil {
 				err = wire.CheckStore(u.key, next)
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/lifetime"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -68,6 +69,7 @@ func (k Keyspace) CheckWide(ctx context.Context) error {
 
 // Commit implements [store.Keyspace].
 func (k Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
+	parts = lifetime.FillTTLs(parts)
 	size, wide := 0, len(parts) > wire.MaxParts
 	for i := range parts {
 		if err := parts[i].CheckWide(); err != nil {
