@@ -5,6 +5,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -30,6 +31,9 @@ func (s sender) Forward(ctx context.Context, _ *access.Client, request []byte) (
 func (c *call) decode(payload []byte) (store.Result, error) {
 	if c.op == forward.OpExecute {
 		return client.Decode(wire.OpRead, payload) // Both responses are a status, followed by data.
+	}
+	if remote.IsFull(c.op, payload) {
+		return store.Result{Err: wire.Full}, nil
 	}
 	return client.Decode(c.op, payload)
 }

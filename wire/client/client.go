@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -47,8 +48,8 @@ func WithTimeout(d time.Duration) Option { return func(c *Client) { c.timeout = 
 // WithDialTimeout sets the timeout for each connection attempt. The default is [DefaultDialTimeout].
 func WithDialTimeout(d time.Duration) Option { return func(c *Client) { c.dialTimeout = d } }
 
-// WithMaxInFlight sets the maximum number of requests in flight. Further calls wait until a request completes. The
-// default is [DefaultMaxInFlight].
+// WithMaxInFlight sets the maximum number of requests in flight on a connection. Further calls wait until a request
+// completes. The default is [DefaultMaxInFlight].
 func WithMaxInFlight(n int) Option { return func(c *Client) { c.cfg.MaxInFlight = n } }
 
 // WithTLS sets the TLS configuration for an address of the form TLS:HOST:PORT. Creating the client fails if WithTLS is
@@ -73,7 +74,9 @@ func WithDialer(dial func(context.Context) (net.Conn, error)) Option {
 }
 
 // A Client is a connection to a distcache server or proxy. It is safe for concurrent use, and multiplexes all requests
-// over one connection. If the connection is lost, the next call opens a new one.
+// over one connection. If the connection is lost, the next call opens a new one. A call also opens a new connection if
+// the server has left several requests, or an abandoned request, unanswered and has sent nothing for 5 seconds. Calls
+// in flight then keep waiting on the old connection.
 //
 // Every call returns when its context is done. If the context has no deadline, the client's own timeout applies.
 //
@@ -95,7 +98,8 @@ type Client struct {
 	dials       singleflight.Group // shares one connection attempt among all waiting calls
 
 	mu          sync.Mutex
-	conn        *Conn
+	conn        *sharedConn
+	retired     []*Conn // silent connections that may still have calls in flight; see silence.go
 	connectedAt time.Time
 	failures    int       // number of consecutive connection failures
 	nextAttempt time.Time // earliest time of the next connection attempt
@@ -141,10 +145,12 @@ func (c *Client) setAddress(a wire.Address) error {
 // connectOrClose opens the client's first connection and returns the client. If connecting fails, it closes the client
 // and returns an error that includes the given address.
 func (c *Client) connectOrClose(address string) (*Client, error) {
-	if _, err := c.connection(context.Background()); err != nil {
+	conn, err := c.connection(context.Background())
+	if err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("cannot connect to %s: %w", address, err)
 	}
+	conn.release()
 	return c, nil
 }
 
@@ -222,7 +228,7 @@ func (c *Client) Load(ctx context.Context, key []byte, value bool) (wire.Record,
 }
 
 // Put stores r under key if the condition cond holds, and returns the record's new version. See [store.Records] for the
-// errors.
+// errors. A server or proxy of version 0.8.0 or earlier reports a full store as [wire.Disconnected].
 func (c *Client) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
 	put := store.PutRequest(key, &r, cond)
 	result, err := c.execute(ctx, put)
@@ -304,10 +310,13 @@ func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) (
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
-	conn := c.conn
+	conns := slices.Clone(c.retired)
+	if c.conn != nil {
+		conns = append(conns, c.conn.Conn)
+	}
 	c.mu.Unlock()
 	c.stop()
-	if conn != nil {
+	for _, conn := range conns {
 		_ = conn.Close()
 	}
 	_, _, _ = c.dials.Do("", func() (any, error) { return nil, nil }) // wait for any dial in progress
@@ -323,6 +332,9 @@ func (c *Client) execute(ctx context.Context, r *store.Request) (store.Result, e
 	response, conn, err := c.do(ctx, op, payload)
 	if err != nil {
 		return store.Result{}, err
+	}
+	if remote.IsFull(op, response) {
+		return store.Result{}, store.ErrFull
 	}
 	return decodeResponse(conn, op, response)
 }
@@ -364,9 +376,12 @@ func (c *Client) do(ctx context.Context, op wire.Op, payload []byte) ([]byte, *C
 
 // try makes one attempt to send a request and receive its response. conn is nil if no connection could be opened.
 func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (response []byte, conn *Conn, err error) {
-	if conn, err = c.connection(ctx); err != nil {
+	shared, err := c.connection(ctx)
+	if err != nil {
 		return nil, nil, err
 	}
+	defer shared.release()
+	conn = shared.Conn
 	// Before sending a newer operation, ask the server which operations it supports. An old server would close the
 	// connection on an unknown operation.
 	if op.Index() == wire.ClientOps {
@@ -378,17 +393,19 @@ func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (response 
 	return response, conn, err
 }
 
-// connection returns the current connection, and opens a new one if necessary. Its errors match ErrNotSent.
-func (c *Client) connection(ctx context.Context) (*Conn, error) {
+// connection returns the current connection, and opens a new one if necessary. Its errors match ErrNotSent. The caller
+// must release the connection.
+func (c *Client) connection(ctx context.Context) (*sharedConn, error) {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, ErrClosed)
 	}
+	c.retireIfDead()
 	if c.conn != nil {
 		if c.conn.Err() == nil {
 			defer c.mu.Unlock()
-			return c.conn, nil
+			return c.conn.acquire(), nil
 		}
 		c.dropLostConn()
 	}
@@ -405,7 +422,7 @@ func (c *Client) connection(ctx context.Context) (*Conn, error) {
 		if r.Err != nil {
 			return nil, r.Err
 		}
-		return r.Val.(*Conn), nil
+		return r.Val.(*sharedConn).acquire(), nil
 	case <-ctx.Done():
 		return nil, contextError(ctx, false)
 	}
@@ -432,8 +449,8 @@ func (c *Client) recordFailure(tried time.Time, err error) {
 	c.lastErr = err
 }
 
-// connect makes one connection attempt and returns a *Conn. It uses the dial timeout instead of a caller's context,
-// because several calls may be waiting for the same attempt.
+// connect makes one connection attempt and returns a *sharedConn. It uses the dial timeout instead of a caller's
+// context, because several calls may be waiting for the same attempt.
 func (c *Client) connect() (any, error) {
 	ctx, cancel := context.WithTimeout(c.stopped, c.dialTimeout)
 	nc, err := c.dial(ctx)
@@ -450,6 +467,6 @@ func (c *Client) connect() (any, error) {
 		c.recordFailure(time.Now(), err)
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
-	c.conn, c.connectedAt = NewConn(nc, c.cfg), time.Now()
-	return c.conn, nil
+	c.conn, c.connectedAt = &sharedConn{Conn: NewConn(nc, c.cfg)}, time.Now()
+	return c.conn.acquire(), nil // This is the Client's own reference.
 }
