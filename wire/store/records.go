@@ -47,8 +47,8 @@ const (
 	Clear
 )
 
-// A Change computes a record's new state for [Update]. old is nil if the record does not exist. The function may set the
-// fields of old and return it, but must not modify the bytes of old.Value. It returns the record to store, nil to
+// A Change computes a record's new state for [Update]. old is nil if the record does not exist. The function may set
+// the fields of old and return it, but must not modify the bytes of old.Value. It returns the record to store, nil to
 // delete the record, or an error to leave the record unchanged.
 type Change func(old *wire.Record) (*wire.Record, error)
 

@@ -36,8 +36,12 @@ var backends = map[string]func(*testing.T) backend{
 		t.Cleanup(func() { m.Close() })
 		return m
 	},
-	"node": func(t *testing.T) backend { return startNode(t) },
+	"node": func(t *testing.T) backend {
+		testutil.Large(t)
+		return startNode(t)
+	},
 	"encrypted node": func(t *testing.T) backend {
+		testutil.Large(t)
 		key := filepath.Join(t.TempDir(), "seal.key")
 		_, err := raftstore.CreateSealKey(key, time.Hour)
 		testutil.OK(t, err)

@@ -27,7 +27,7 @@ func TestProxyStaysWithWrappedCluster(t *testing.T) {
 			list = append(list, at)
 		}
 		p := startProxy(t, list...)
-		time.Sleep(proxy.DefaultTimeout) // On the fake clock, the proxy hears from every server.
+		time.Sleep(proxy.DefaultTimeout) // On the fake clock, the proxy learns every server's cluster ID.
 		if err := p.Have(t.Context(), id); !errors.Is(err, wire.NotOK) {
 			t.Fatalf("before the outage: got %v, want NotOK", err)
 		}
