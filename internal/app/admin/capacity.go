@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/dblimit"
@@ -33,9 +32,6 @@ func evictionProblems(list raftstore.Databases) (found []loadstats.Problem) {
 // is s. It also reports if the disks limit the store's size.
 func capacityProblems(s raftstore.Status, members []raftstore.Member) (found []loadstats.Problem) {
 	list := s.Databases.List()
-	if slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.DiskLimit > 0 }) {
-		list = dblimit.AtDiskLimit(list) // Only the leader knows of the disk limit, and s may be a follower's status.
-	}
 	found = evictionProblems(list)
 	for _, d := range list {
 		switch {

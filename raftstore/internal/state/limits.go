@@ -100,7 +100,8 @@ func (m *Machine) Flushable() (databases uint16) {
 }
 
 // Databases returns the limits and usage of the databases at the log time now, given the cluster's limits in h.
-func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases) {
+// isDiskLimit selects the remedies in the warnings. It must not call the Machine.
+func (m *Machine) Databases(h entry.Header, now uint64, isDiskLimit DiskLimitFunc) (list dblimit.Databases) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var l ledger
@@ -111,7 +112,7 @@ func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases)
 	}
 	for at := Records; at < firstPages; at++ {
 		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at].items, Bytes: l.used[at].bytes}
-		m.capacity.describe(&d, now)
+		m.capacity.describe(&d, now, isDiskLimit)
 		own, spared := limitAmount(d.MaxKeys, d.MaxBytes), l.used[at].minus(l.evictable[at])
 		d.Full = fraction(l.used[at], own)
 		if d.Keep {

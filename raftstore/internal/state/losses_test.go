@@ -16,7 +16,7 @@ import (
 func (m *sharedMachine) wantLossWarning(db uint8, want string) {
 	m.t.Helper()
 	var got dblimit.Database
-	for _, d := range m.Databases(m.h, m.h.Stamp) {
+	for _, d := range m.Databases(m.h, m.h.Stamp, nil) {
 		if d.DB == db {
 			got = d
 		} else if d.Evicting != "" {

@@ -94,12 +94,12 @@ func (l *ledger) largestBy(size func(Space) int64) Space {
 }
 
 // describe returns the limit and the remedy, for a write to the database at.
-func (r refusal) describe(at Space) string {
+func (r refusal) describe(at Space, isDiskLimit DiskLimitFunc) string {
 	switch {
 	case r.kind == expiresTooSoon:
 		return "it is full of keys that expire later; raise the limit, or finish the upgrade"
 	case !r.isOwn:
-		return r.describeClusterLimit()
+		return r.describeClusterLimit(isDiskLimit)
 	case r.holder != at:
 		return fmt.Sprintf("a transaction also wrote to database %d, which is full", r.holder.DB())
 	}
@@ -123,8 +123,8 @@ func (r refusal) describeOwnLimit() string {
 	return fmt.Sprintf("a write is too large for its own limit of %s; %s", limit, raise)
 }
 
-func (r refusal) describeClusterLimit() string {
-	limit, raise := r.dim.format(r.limit), r.dim.clusterRemedy()
+func (r refusal) describeClusterLimit(isDiskLimit DiskLimitFunc) string {
+	limit, raise := r.dim.format(r.limit), r.clusterRemedy(isDiskLimit)
 	switch r.kind {
 	case keptShareFull:
 		share, db := r.dim.format(dblimit.KeptShare(r.limit)), r.holder.DB()

@@ -14,7 +14,7 @@ import (
 func (m *sharedMachine) wantRefusal(db uint8, texts ...string) {
 	m.t.Helper()
 	var got string
-	for _, d := range m.Databases(m.h, m.h.Stamp) {
+	for _, d := range m.Databases(m.h, m.h.Stamp, nil) {
 		if d.DB == db {
 			got = d.Refusing
 		}

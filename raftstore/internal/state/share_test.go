@@ -85,7 +85,8 @@ func (m *sharedMachine) wantItems(want ...int64) {
 	m.t.Helper()
 	for at, n := range want {
 		if got := usageOf(m.Machine)[at].items; got != n {
-			m.t.Fatalf("namespace %d has %d items, want %d; databases: %+v", at, got, n, m.Databases(entry.Header{}, 0))
+			m.t.Fatalf("namespace %d has %d items, want %d; databases: %+v", at, got, n,
+				m.Databases(entry.Header{}, 0, nil))
 		}
 	}
 }
@@ -109,7 +110,7 @@ func TestLargestDatabaseGivesWay(t *testing.T) {
 		m.wantItems(10, 30, 60)
 		m.fill(2, 300, 100, 0)
 		m.wantItems(10, 30, 30, 30)
-		if got := m.Databases(entry.Header{}, 0)[1].Evicted; got != 270 {
+		if got := m.Databases(entry.Header{}, 0, nil)[1].Evicted; got != 270 {
 			m.t.Errorf("database 1 counts %d evictions, want 270", got)
 		}
 	})
@@ -158,7 +159,7 @@ func TestDatabaseLimit(t *testing.T) {
 		m.wantItems(0, 20, 10)
 		m.change(NotKept, storeIn(1, "would be evicted first", 100, time.Second))
 		m.change(wire.OK, storeIn(1, "late", 100, time.Second)) // replaces a key, and so evicts nothing
-		if got := m.Databases(entry.Header{}, 0)[1]; got.Evicted != 42 || got.Full != 1 || got.Limit != l {
+		if got := m.Databases(entry.Header{}, 0, nil)[1]; got.Evicted != 42 || got.Full != 1 || got.Limit != l {
 			t.Errorf("got %+v", got)
 		}
 	}
@@ -197,7 +198,7 @@ func TestKeptDatabase(t *testing.T) {
 func TestKeptDatabasesLeaveRoom(t *testing.T) {
 	atEachLimit(t, func(m *sharedMachine) {
 		m.change(wire.OK, limitPart(1, dblimit.Limit{Keep: true}), limitPart(2, dblimit.Limit{Keep: true}))
-		if got := m.fill(1, 50, 100, 0) + m.fill(2, 50, 100, 0); got != 80 || m.Databases(m.h, 0)[0].Full != 1 {
+		if got := m.fill(1, 50, 100, 0) + m.fill(2, 50, 100, 0); got != 80 || m.Databases(m.h, 0, nil)[0].Full != 1 {
 			m.t.Errorf("%d jobs were accepted, want 80 and full databases", got)
 		}
 		m.fill(0, 30, 100, time.Minute)

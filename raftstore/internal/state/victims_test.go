@@ -102,8 +102,8 @@ func TestQueueIsNeverEvicted(t *testing.T) {
 	withNamedVictims(t, func(m *sharedMachine) {
 		m.change(wire.OK, collection(0, "queue", wire.TypeList))
 		m.addHashes(0, 120, 99)
-		if d := m.Databases(m.h, m.h.Stamp)[0]; d.Refused != 21 || d.Refusing == "" || d.Spared != 1 ||
-			m.Databases(m.h, m.h.Stamp+refusingMillis)[0].Refusing != "" {
+		if d := m.Databases(m.h, m.h.Stamp, nil)[0]; d.Refused != 21 || d.Refusing == "" || d.Spared != 1 ||
+			m.Databases(m.h, m.h.Stamp+refusingMillis, nil)[0].Refusing != "" {
 			m.t.Errorf("got %+v, want refusals that are reported for a while", d)
 		}
 		// Locks, caches, consumers and the first hash of another database are accepted.
