@@ -67,6 +67,12 @@ groups:
         annotations:
           summary: "The state file of {{ $labels.instance }} is damaged"
           description: "Do not stop the node yet, because it cannot restart. Run dc_admin check, which says how to keep its data."
+      - alert: DistcacheFilesLost
+        expr: distcache_files_lost == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Data files of {{ $labels.instance }} are missing"
+          description: "They were deleted, replaced or hidden by a mount. Do not stop the node yet, because a restart would lose its data. Take a backup now, and run dc_admin check, which says what to do."
       - alert: DistcacheCannotDecrypt
         expr: distcache_undecryptable_items > 0
         for: 1m
@@ -136,7 +142,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full"
-          description: "While the leader or a majority is low on disk space, new sessions are rejected; reads and deletions still work. dc_admin status shows the free space. Free some space, and the cluster recovers automatically."
+          description: "While the leader or a majority is low on disk space, new sessions are rejected; reads and deletions still work. dc_admin status shows the free space, and says if the disk has run out of inodes instead. Free some space, and the cluster recovers automatically."
       - alert: DistcacheDiskFillsUp
         expr: distcache_disk_free_bytes < 2 * distcache_disk_reserve_bytes
         for: 5m

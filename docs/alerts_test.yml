@@ -35,6 +35,21 @@ tests:
               description: "Do not stop the node yet, because it cannot restart. Run dc_admin check, which says how to keep its data."
       - {eval_time: 6m, alertname: DistcacheDamaged}
 
+  - name: n2 loses its files, and is replaced
+    interval: 15s
+    input_series:
+      - {series: 'distcache_files_lost{job="distcache", instance="n1"}', values: '0x40'}
+      - {series: 'distcache_files_lost{job="distcache", instance="n2"}', values: '0x7 1x11 0x20'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: DistcacheFilesLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: distcache, instance: n2}
+            exp_annotations:
+              summary: "Data files of n2 are missing"
+              description: "They were deleted, replaced or hidden by a mount. Do not stop the node yet, because a restart would lose its data. Take a backup now, and run dc_admin check, which says what to do."
+      - {eval_time: 6m, alertname: DistcacheFilesLost}
+
   - name: one of five is down, then a second, a third, and all
     interval: 15s
     input_series:

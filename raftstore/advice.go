@@ -48,6 +48,22 @@ func (c Config) describeDamage(damage error, members int) string {
 		`the node, empty %s, start the node, and run "dc_admin restore FILE"`, damage, salvage, c.Dir)
 }
 
+// describeLostFiles returns the error about a running node's lost files, with instructions for the operator. members is
+// the size of the node's cluster. The advice is to move files, because a disk that was mounted late may hold real data.
+func (c Config) describeLostFiles(lost error, members int) string {
+	save := fmt.Sprintf(`%v; do not stop this node yet, because a restart would lose its data. Run "dc_admin backup `+
+		`-salvage FILE" now`, lost)
+	reset := "move any files out of " + c.Dir
+	switch {
+	case members > 2:
+		return fmt.Sprintf("%s. Then, while all other members are ready, stop this node, %s, and start it with "+
+			"-cluster or -join: it copies the data from them", save, reset)
+	case members == 2: // The other member has no quorum by itself.
+		return fmt.Sprintf(`%s. Then run "dc_admin leave" on this node, %s, and let the node join again`, save, reset)
+	}
+	return fmt.Sprintf(`%s. Then stop the node, %s, start the node, and run "dc_admin restore FILE"`, save, reset)
+}
+
 // resetAdvice tells the operator how to start again when the data directory is unusable. The advice is always to empty
 // the directory: a Raft log cannot be repaired safely, because it also stores the node's votes.
 func (c Config) resetAdvice() string {

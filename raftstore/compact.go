@@ -33,8 +33,9 @@ type Compacted struct {
 // The new state file is written next to the old file, so the disk needs free space for the live data. On a slow disk,
 // compaction pauses so that other writes get through. A [LogBolt] file keeps its size until the node next starts.
 //
-// Compact returns ErrRefused while another Compact, a Join or a Leave is running. It can also return ErrBusy, ErrClosed
-// if the store has stopped, the error of ctx, or a file error. The files are intact after any error.
+// Compact returns ErrRefused while another Compact, a Join or a Leave is running, or if the node's files are missing.
+// It can also return ErrBusy, ErrClosed if the store has stopped, the error of ctx, or a file error. The files are
+// intact after any error.
 func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	if err := s.beginMaintenance(taskCompact); err != nil {
 		return c, err
@@ -43,6 +44,9 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	n := s.node.Load()
 	if n == nil || s.Err() != nil {
 		return c, ErrClosed
+	}
+	if err := n.FindLostFiles(); err != nil { // The copy could overwrite another store's file on a newly mounted disk.
+		return c, refuse("%v", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -40,7 +40,8 @@ const (
 	VerdictDiffers = divergence.Differs
 	// VerdictUndecided means that the members' data differs, and no version of the data has a majority.
 	VerdictUndecided = divergence.Undecided
-	// VerdictUnverified means that the member is down, is too far behind, or could not read its data.
+	// VerdictUnverified means that the member is down, is too far behind, has lost its files, or could not read its
+	// data.
 	VerdictUnverified = divergence.Unverified
 	// VerdictDamaged means that the member's state file is damaged. The member keeps running, but cannot restart.
 	VerdictDamaged = divergence.Damaged

@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/atomicfile"
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -106,10 +107,22 @@ func (c *call) copyBackup(ctx context.Context, to io.Writer, from io.Reader) (ra
 	}))
 	c.clearProgress()
 	if errors.Is(err, raftstore.ErrBackupDamaged) && ctx.Err() == nil {
-		return info, fmt.Errorf("backup incomplete: the node stopped sending after %d sessions and records; see its "+
-			"log for the cause", info.Sessions)
+		return info, fmt.Errorf("backup incomplete: the node stopped sending after %d sessions and records; %s",
+			info.Sessions, c.whyBackupStopped(ctx))
 	}
 	return info, errors.Join(ctx.Err(), err)
+}
+
+// whyBackupStopped asks the node why it has closed the connection during a backup, and returns a phrase for the error.
+func (c *call) whyBackupStopped(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	s, err := c.node.Status(ctx)
+	why := diskfault.Find(s.DiskTrouble, diskfault.BackupAborted)
+	if err != nil || why == "" {
+		return "see its log for the cause"
+	}
+	return "it has " + sanitize(why)
 }
 
 // backupContents returns text that says how many TLS sessions and records (Redis and memcached keys) the backup b

@@ -7,16 +7,21 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
 // membersIn returns the members n1, n2 and so on, with one member per word of states. A digit stands for a ready voter
-// that has been terminating since that second.
+// that has been terminating since that second. The suffix "-lost" means that the member has lost its files.
 func membersIn(states string) (members []raftstore.Member) {
 	for i, state := range strings.Fields(states) {
 		m := raftstore.Member{Name: "n" + string(rune('1'+i)), Voter: true, Role: raftstore.RoleFollower}
+		state, isLost := strings.CutSuffix(state, "-lost")
+		if isLost {
+			m.Damage = diskfault.FilesLost
+		}
 		switch state {
 		case "ready":
 		case "down":
@@ -76,6 +81,12 @@ func TestJudgeStop(t *testing.T) {
 		"2 1 down":                      stop,
 		"1":                             stop,
 		"2 1 ready ready ready":         stop,
+		"ready-lost ready ready":        wait,
+		"ready ready-lost ready":        wait,
+		"candidate-lost down down":      wait,
+		"1-lost ready ready":            stop,
+		"1-lost 2-lost 3-lost":          wait,
+		"1-lost":                        wait,
 		"3 2 1 ready ready":             wait,
 	} {
 		verdict, got := judgeStop("n1", membersIn(states)), wait

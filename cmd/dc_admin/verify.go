@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -26,7 +27,7 @@ or if a member is damaged, down or too far behind; the others are still compared
   damaged     the member cannot restart from its file: "check" says what to do
   differs     a majority of the voters has different contents: the member stops
   undecided   no majority agrees: no member stops, and "check" fails
-  unverified  the member delivered no digest
+  unverified  the member delivered no digest, or its files are missing
 
 A member that had reported damage stops doing so if its file passes.
 
@@ -86,10 +87,12 @@ func verifyFailure(v raftstore.Verification) error {
 		switch m.Verdict {
 		case raftstore.VerdictUnverified:
 			hints = append(hints, sanitize(m.Name+" was not verified: "+m.Error))
+			if diskfault.IsFilesLost(m.Error) {
+				hints = append(hints, keepRunningHint(m.Name))
+			}
 		case raftstore.VerdictDamaged:
 			what = "a state file is damaged"
-			hints = append(hints, sanitize(m.Name+": "+m.Error),
-				fmt.Sprintf(`Do not stop %s yet. Run "%s check", which says what to do.`, sanitize(m.Name), program))
+			hints = append(hints, sanitize(m.Name+": "+m.Error), keepRunningHint(m.Name))
 		case raftstore.VerdictDiffers:
 			what = differ
 			hints = append(hints, sanitize(m.Name)+" stops. See its log for the command to rejoin the cluster.")
@@ -102,4 +105,9 @@ func verifyFailure(v raftstore.Verification) error {
 			"again, or replace the member that you do not trust.")
 	}
 	return config.Hint(errors.New(what), "%s", strings.Join(hints, "\n"))
+}
+
+// keepRunningHint returns the hint about a member that could not restart.
+func keepRunningHint(name string) string {
+	return fmt.Sprintf(`Do not stop %s yet. Run "%s check", which says what to do.`, sanitize(name), program)
 }

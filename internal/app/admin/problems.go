@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
@@ -15,8 +16,9 @@ const (
 	NoLeader = "no-leader"
 	// NotReady means that the node that was asked for its status is not ready to serve clients.
 	NotReady        = "not-ready"
-	kindDiverged    = "diverged" // the members' data differs
-	kindDamaged     = "damaged"  // a member has found damage in its files
+	kindDiverged    = "diverged"   // the members' data differs
+	kindDamaged     = "damaged"    // a member has found damage in its files
+	kindFilesLost   = "files-lost" // files that a member uses are no longer in its data directory
 	kindClock       = "clock"
 	kindUnreachable = "unreachable"
 	kindNotServing  = "state" // a member does not vote, is not ready, or has no leader
@@ -105,7 +107,9 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	default:
 		add(kindNotServing, "it is %s, %s", m.Role, who)
 	}
-	if m.Damage != "" {
+	if diskfault.IsFilesLost(m.Damage) {
+		add(kindFilesLost, "%s", m.Damage)
+	} else if m.Damage != "" {
 		add(kindDamaged, "%s", m.Damage)
 	}
 	if m.Divergence != "" {
@@ -128,8 +132,12 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		warn(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
 			m.CertificateTrouble)
 	}
-	if m.DiskTrouble != "" {
-		add(kindDisk, "%s", m.DiskTrouble)
+	for _, trouble := range diskfault.Split(m.DiskTrouble) {
+		report := add
+		if diskfault.IsAbort(trouble) {
+			report = warn
+		}
+		report(kindDisk, "%s", trouble)
 	}
 	if m.DiskSlow != "" {
 		warn(kindDisk, "%s", m.DiskSlow)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ type Service struct {
 	process *Process
 	clients []clientListener
 	admins  []net.Listener
+	sockets []*adminSocket // sockets describes the admin listeners that have a file.
 	// The channel named failed makes Service.Wait return. It receives a listener's error, or nil when no more clients
 	// can connect.
 	failed   chan error
@@ -80,6 +82,9 @@ func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire
 			return explain(at, err)
 		}
 		s.admins = append(s.admins, l)
+		if file, err := os.Lstat(at.Path()); err == nil {
+			s.sockets = append(s.sockets, &adminSocket{at: at, original: file})
+		}
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
 	}
 	return nil
@@ -124,10 +129,13 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 }
 
 // ServeAdmins runs the function serve on each admin listener, in a new goroutine. The string parameter describes the
-// expected clients, such as "dc_admin", for use in error messages.
+// expected clients, such as "dc_admin", for use in error messages. A Unix socket whose file vanishes is created again.
 func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 	for _, l := range s.admins {
 		s.wg.Go(func() { s.listenerStopped(who, l, serve(l)) })
+	}
+	for _, socket := range s.sockets {
+		s.Watch(func(ctx context.Context) { s.keepReachable(ctx, socket, serve) })
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
@@ -24,17 +25,52 @@ func (m *Member) join(given []string) {
 		if _, in := m.Raft.Member(m.ID); in {
 			return
 		}
-		next := m.Timing.Join
 		if err := m.joinOnce(addresses); err != nil {
 			m.setJoinReason(err.Error(), err.Error())
 			if claimed := m.claimedAddresses(addresses); claimed != nil {
 				addresses = slices.Concat(given, claimed)
 			}
+			again = wait.For(m.Context, m.Timing.Join)
 		} else {
-			next = m.Timing.JoinTimeout
+			again = m.awaitData(addresses)
 		}
-		again = wait.For(m.Context, next)
 	}
+}
+
+// transferChecks is how many times per Timing.JoinTimeout an admitted node asks why it has not received the data.
+const transferChecks = 6
+
+// awaitData waits for Timing.JoinTimeout after an admission, and reports whether the node still needs to join. If the
+// leader aborts its snapshot meanwhile, that becomes the reason in this node's status.
+func (m *Member) awaitData(addresses []string) bool {
+	ctx, cancel := context.WithTimeout(m.Context, m.Timing.JoinTimeout)
+	defer cancel()
+	for wait.For(ctx, m.Timing.JoinTimeout/transferChecks) {
+		if _, in := m.Raft.Member(m.ID); in {
+			return false
+		}
+		if why := m.abortedTransfer(ctx, addresses); why != "" {
+			m.setJoinReason(diskfault.SnapshotAborted, why)
+		}
+	}
+	return m.Context.Err() == nil
+}
+
+// abortedTransfer returns the warning about an aborted snapshot from the leader of the cluster at addresses, or "".
+func (m *Member) abortedTransfer(ctx context.Context, addresses []string) string {
+	for _, address := range addresses {
+		h, err := m.Others.Probe(ctx, peernet.Peer{Address: address})
+		if err != nil || h.Leader.Address == "" {
+			continue
+		}
+		leader, err := m.Others.Probe(ctx, h.Leader)
+		why := diskfault.Find(leader.DiskTrouble, diskfault.SnapshotAborted)
+		if err != nil || why == "" {
+			return ""
+		}
+		return "the leader " + leader.Name() + " has " + why
+	}
+	return ""
 }
 
 // joinOnce sends one join request and, if the cluster accepts it, persists the admission in node.json.

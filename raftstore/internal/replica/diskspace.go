@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
@@ -24,6 +25,7 @@ import (
 //     admission.go.
 //  2. Deletions, expiry and shrinking writes also need disk space, and may use the reserve.
 //  3. Another program may fill the disk completely, so a part of the reserve is preallocated inside the node's files.
+//  4. A slow backup or snapshot is aborted before it causes a refusal; see slowreader.go in package state.
 //
 // Nodes report their disk state in their responses to clock requests. Package memberhealth evaluates the reports.
 
@@ -57,7 +59,13 @@ func (w diskWatch) run() {
 		case <-w.Context.Done():
 			return
 		case <-t.C:
+		case <-w.flushed:
+			if !w.State.HasReaders() { // With a reader, every flush may grow the state file.
+				continue
+			}
 		}
+		_ = w.FindLostFiles() // It logs the error, and keeps it for the status.
+		w.checkInodes()
 		slow = w.checkLatency(slow)
 		low = w.checkFreeSpace(low)
 		w.logFullDatabases()
@@ -100,6 +108,30 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	return slow
 }
 
+const inodeWarning = "the disk has no free inodes, so the node cannot create files, and may have to stop; delete " +
+	"other programs' files on that disk (see df -i)"
+
+// checkInodes records whether the disk has run out of inodes, and logs any change.
+func (w diskWatch) checkInodes() {
+	out := fsutil.IsOutOfInodes(w.settings.Dir)
+	switch was := w.outOfInodes.Swap(out); {
+	case out && !was:
+		w.logger.Error(inodeWarning, "data", w.settings.Dir)
+	case was && !out:
+		w.logger.Info("the disk has free inodes again", "data", w.settings.Dir)
+	}
+}
+
+// DiskTrouble returns the warnings about a lack of disk space or inodes, in the format of package diskfault.
+func (r *Replica) DiskTrouble() string {
+	var warnings []string
+	if r.outOfInodes.Load() {
+		warnings = append(warnings, inodeWarning)
+	}
+	warnings = append(warnings, r.Health.SpaceWarning(r.Leads(), time.Now()))
+	return diskfault.Join(append(warnings, r.State.AbortWarnings()...))
+}
+
 // garbageDivisor limits the dead items that the state file keeps for a while. They may take the free disk space above
 // the reserve, divided by garbageDivisor.
 const garbageDivisor = 8
@@ -133,6 +165,9 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	if fsutil.IsDiskFull(why) && free >= usable/preallocDivisor {
 		// Treat the disk as full. Preallocation failed although the file system has space, so a quota is exhausted.
 		free = 0
+	}
+	for _, err := range w.State.AbortSlowReaders(free, usable) {
+		w.logger.Warn(err.Error(), "free", bytesize.Format(free), "reserve", bytesize.Format(reserve))
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -59,7 +60,7 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 			Failed:        func(err error) { fail(asFailure(err)) },
 			Full:          diskWatch{r}.logFlushError,
 			Damaged:       r.onDamage,
-			Flushed:       r.settings.Observer.ObserveFlush,
+			Flushed:       r.onFlush,
 			Dropped:       r.settings.Observer.ObserveDrop,
 			Received:      r.peers.OnSnapshotReceived,
 		})
@@ -92,6 +93,12 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 	}
 	r.Log = logs
 	return nil
+}
+
+// onFlush is called after each write to the state file.
+func (r *Replica) onFlush(took time.Duration, writes, deletes int) {
+	r.settings.Observer.ObserveFlush(took, writes, deletes)
+	r.flushed.Notify()
 }
 
 // onDamage is called with the damage that has been found in the state file, and with nil once the file is intact again.

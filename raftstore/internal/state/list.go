@@ -74,7 +74,7 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 // because a backup stores wall-clock times.
 func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadCloser, error) {
 	h.Time, h.Level = backup.Shift(now, -ahead), m.Level()
-	_, r, err := m.stream(true, func(tx *bbolt.Tx, w io.Writer, checked func() error) error {
+	_, r, err := m.stream(forBackup, func(tx *bbolt.Tx, w io.Writer, checked func() error) error {
 		meta := tx.Bucket(metaBucket)
 		g, err := generationsIn(meta)
 		if err != nil {

@@ -6,15 +6,17 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// stream is like flushAndStream, but checks the state file while the function write runs.
-func (m *Machine) stream(mustBeCurrent bool, write export) (size int64, r io.ReadCloser, err error) {
-	return m.flushAndStream(mustBeCurrent, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+// stream is like flushAndStreamFor, but checks the state file while the function write runs.
+func (m *Machine) stream(p purpose, write export) (size int64, r io.ReadCloser, err error) {
+	return m.flushAndStreamFor(p, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
 		return m.runExport(ctx, tx, w, write)
 	})
 }
@@ -22,25 +24,34 @@ func (m *Machine) stream(mustBeCurrent bool, write export) (size int64, r io.Rea
 // A streamFunc reads the state file in the transaction tx, and writes the bytes of a stream to w.
 type streamFunc func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error
 
-// flushAndStream flushes the state and then calls the function write in one read transaction. It returns the state
+// flushAndStream is flushAndStreamFor a verification.
+func (m *Machine) flushAndStream(_ bool, write streamFunc) (size int64, r io.ReadCloser, err error) {
+	return m.flushAndStreamFor(forVerification, write)
+}
+
+// openStream is openStreamFor a verification.
+func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err error) {
+	return m.openStreamFor(forVerification, write)
+}
+
+// flushAndStreamFor flushes the state and then calls the function write in one read transaction. It returns the state
 // file's size and a reader for that function's output.
 //
-// A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise write reads the outdated
-// file.
-func (m *Machine) flushAndStream(mustBeCurrent bool, write streamFunc) (size int64, r io.ReadCloser, err error) {
+// A full disk can prevent the flush. That is an error for a backup. For other purposes, write reads the outdated file.
+func (m *Machine) flushAndStreamFor(p purpose, write streamFunc) (size int64, r io.ReadCloser, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err = m.flushUnlessFull()
-	acceptsOutdated := errors.Is(err, errBehind) && !mustBeCurrent
+	acceptsOutdated := errors.Is(err, errBehind) && p != forBackup
 	if err != nil && !acceptsOutdated {
 		return 0, nil, err
 	}
-	return m.openStream(write)
+	return m.openStreamFor(p, write)
 }
 
-// openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
+// openStreamFor runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
 // write's output. Closing the reader cancels write's context. The caller must hold m.mu.
-func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err error) {
+func (m *Machine) openStreamFor(p purpose, write streamFunc) (size int64, r io.ReadCloser, err error) {
 	if m.streams.replacing {
 		return 0, nil, errors.New("a snapshot is being installed")
 	}
@@ -54,13 +65,18 @@ func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err
 	}
 	out, in := io.Pipe()
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &stream{PipeReader: out, cancel: cancel, m: m, db: m.db, done: make(chan struct{})}
-	m.streams.add(s)
 	size = tx.Size()
+	stats := m.db.Stats()
+	s := &stream{PipeReader: out, writer: in, cancel: cancel, m: m, db: m.db, done: make(chan struct{}),
+		purpose: p, pageSize: int64(m.db.Info().PageSize), began: time.Now(),
+		sizeBefore: size, writtenBefore: stats.TxStats.GetPageAlloc()}
+	m.streams.add(s)
 	go func() {
 		defer close(s.done)
-		// If write succeeds, the error is nil and the pipe's reader gets io.EOF.
-		in.CloseWithError(m.damage.note(boltfile.Guard(m.path, func() error { return write(ctx, tx, in) })))
+		err := m.damage.note(boltfile.Guard(m.path, func() error { return write(ctx, tx, in) }))
+		wasAborted := s.ended.Swap(true)
+		s.succeeded.Store(err == nil && !wasAborted)
+		in.CloseWithError(err) // If the error is nil, the pipe's reader gets io.EOF.
 		tx.Rollback()
 	}()
 	return size, s, nil
@@ -73,12 +89,33 @@ type stream struct {
 	db     *bbolt.DB // database that the stream reads
 	done   chan struct{}
 	cancel context.CancelFunc
+	writer *io.PipeWriter
+
+	purpose       purpose
+	pageSize      int64
+	began         time.Time
+	sizeBefore    int64       // the size of the file when the stream began
+	writtenBefore int64       // the bytes of all pages that db had written by then
+	ended         atomic.Bool // whether the stream has finished or was aborted
+	succeeded     atomic.Bool // whether it has delivered all its bytes
+}
+
+func (s *stream) isRunning() bool { return !s.ended.Load() }
+
+// abort makes the stream end its transaction, even if its reader has stalled. The next Read returns err.
+func (s *stream) abort(err error) {
+	s.ended.Store(true)
+	s.writer.CloseWithError(err)
+	s.cancel()
 }
 
 // Close aborts the stream if it has not finished, and waits for its read transaction to end.
 func (s *stream) Close() error {
 	s.m.mu.Lock()
 	s.m.streams.remove(s)
+	if s.succeeded.Swap(false) {
+		s.m.streams.abortedAt[s.purpose] = time.Time{}
+	}
 	s.m.mu.Unlock()
 	s.PipeReader.CloseWithError(ErrClosed)
 	s.cancel()
@@ -91,6 +128,8 @@ type streamSet struct {
 	open []*stream
 	// replacing is true while a snapshot is being installed. No stream or compaction may start then.
 	replacing bool
+	// abortedAt holds, for each purpose, when a slow stream was last aborted. A stream that succeeds resets it.
+	abortedAt [purposes]time.Time
 }
 
 func (set *streamSet) add(s *stream) { set.open = append(set.open, s) }

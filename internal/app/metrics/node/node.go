@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -60,7 +61,9 @@ func status(out metrics.Out, s raftstore.Status) {
 		s.LevelHeldSince != nil)
 	out.Bool("raft_diverged", "1 if this node has detected that members hold different data.",
 		s.Divergence != "")
-	out.Bool("state_damaged", "1 if this node has found damage in its state file.", s.Damage != "")
+	filesLost := diskfault.IsFilesLost(s.Damage)
+	out.Bool("files_lost", "1 if files that this node uses were deleted, replaced or hidden by a mount.", filesLost)
+	out.Bool("state_damaged", "1 if this node has found damage in its state file.", s.Damage != "" && !filesLost)
 	out.Gauge("records", "Unexpired records (Redis and memcached keys). They are included in distcache_sessions.",
 		float64(s.Records))
 	out.Gauge("records_bytes", "Size of the keys and values of all records.", float64(s.RecordsBytes))
@@ -72,8 +75,9 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("disk_reserve_bytes", "Disk space that the node keeps free as a reserve.", float64(s.DiskReserve))
 	out.Gauge("disk_bytes_limit", "Size of the data at which this leader evicts because the disks have no more room, "+
 		"or 0.", float64(s.DiskLimit))
-	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, or if it is the leader and "+
-		"rejects new sessions because other voters are low on disk space.", s.DiskTrouble != "")
+	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, if its disk has no free "+
+		"inodes, or if it is the leader and rejects new sessions because other voters are low on disk space.",
+		diskfault.IsNearlyFull(s.DiskTrouble))
 	out.Bool("disk_slow", "1 if Raft log writes take longer than -slow-disk.", s.DiskSlow != "")
 	out.Gauge("undecryptable_items", "Stored sessions, records and pages that are encrypted with a key ring that "+
 		"this node lacks.", float64(s.Undecryptable))

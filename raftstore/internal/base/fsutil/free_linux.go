@@ -26,6 +26,13 @@ func space(st unix.Statfs_t) (free, size int64) {
 	return int64(st.Bavail) * unit, int64(st.Blocks) * unit
 }
 
+// IsOutOfInodes reports whether the file system that holds dir has no inode left for a new file. File systems without a
+// fixed number of inodes, such as btrfs, report a total of 0.
+func IsOutOfInodes(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Files > 0 && st.Ffree == 0
+}
+
 // Allocate reserves disk space for a byte range of f, so that the range can be written even when the disk is full. The
 // range may lie beyond the end of the file, and the file size does not change. Copy-on-write file systems cannot give
 // this guarantee.

@@ -10,6 +10,9 @@ import (
 // Space returns UnmeasuredSpace as both the free space and the size, because disk space is measured only on Linux.
 func Space(string) (free, size int64, err error) { return UnmeasuredSpace, UnmeasuredSpace, nil }
 
+// IsOutOfInodes returns false, because inodes are counted only on Linux.
+func IsOutOfInodes(string) bool { return false }
+
 // Allocate returns errors.ErrUnsupported, because disk space is preallocated only on Linux.
 func Allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 

@@ -76,6 +76,9 @@ func (m *Monitor) runAudit(ctx context.Context, a *audit) {
 	if err == nil {
 		err = a.replica.State.VerifyFile(ctx, &a.checked)
 	}
+	if err == nil {
+		err = a.replica.FindLostFiles() // Both passes read the open file, which a restart might not find.
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil {

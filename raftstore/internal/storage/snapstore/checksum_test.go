@@ -20,11 +20,11 @@ func TestChecksum(t *testing.T) {
 	testutil.OK(t, s.AddChecksum())
 	testutil.OK(t, s.load())
 	want := s.newest
-	b, err := os.ReadFile(s.path(metaFile))
+	b, err := os.ReadFile(s.path(MetaFile))
 	testutil.OK(t, err)
 	for i := range b {
 		b[i] ^= 1
-		testutil.OK(t, os.WriteFile(s.path(metaFile), b, 0o600))
+		testutil.OK(t, os.WriteFile(s.path(MetaFile), b, 0o600))
 		if s.load() == nil && !reflect.DeepEqual(s.newest, want) {
 			t.Errorf("accepted %s", b)
 		}

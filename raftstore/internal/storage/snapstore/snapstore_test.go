@@ -160,7 +160,7 @@ func TestCanceledAndInterrupted(t *testing.T) {
 // TestFailedClose checks that the previous snapshot remains the newest if a received file cannot be renamed or
 // meta.json cannot be written.
 func TestFailedClose(t *testing.T) {
-	for _, inTheWay := range []string{receivedFile, metaFile + ".new"} {
+	for _, inTheWay := range []string{receivedFile, MetaFile + ".new"} {
 		dir := t.TempDir()
 		s := open(t, dir)
 		k := create(t, s, 3)
@@ -189,7 +189,7 @@ func TestFailedClose(t *testing.T) {
 func TestDamagedRecord(t *testing.T) {
 	for _, b := range [][]byte{nil, []byte("{"), []byte(`{"meta":{}}`), bytes.Repeat([]byte{0}, 100)} {
 		dir := t.TempDir()
-		testutil.OK(t, os.WriteFile(filepath.Join(dir, metaFile), b, 0o600))
+		testutil.OK(t, os.WriteFile(filepath.Join(dir, MetaFile), b, 0o600))
 		if _, err := Open(dir, live("")); err == nil {
 			t.Errorf("%q was accepted as snapshot metadata", b)
 		}

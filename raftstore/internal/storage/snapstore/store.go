@@ -34,8 +34,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 )
 
+// MetaFile is the name of the file that describes the newest snapshot.
+const MetaFile = "meta.json"
+
 const (
-	metaFile     = "meta.json"
 	receivedFile = "received.db"
 	incomingFile = "incoming.db"
 )
@@ -115,7 +117,7 @@ func (s *Store) SetLevel(f func() int) { s.level = f }
 func (s *Store) SetRecovery(r *recovery.Recovery) { s.recovered = r }
 
 func (s *Store) load() error {
-	b, err := os.ReadFile(s.path(metaFile))
+	b, err := os.ReadFile(s.path(MetaFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -125,10 +127,10 @@ func (s *Store) load() error {
 	var r record
 	err = json.Unmarshal(b, &r)
 	if later := level.Check(r.Format, level.Newest); later != nil {
-		return fmt.Errorf("%s: %w", s.path(metaFile), later)
+		return fmt.Errorf("%s: %w", s.path(MetaFile), later)
 	}
 	if err != nil || r.Meta.ID == "" || checksum.MismatchInJSON(b) {
-		return fmt.Errorf("%w: %s does not contain valid snapshot metadata", ErrDamaged, s.path(metaFile))
+		return fmt.Errorf("%w: %s does not contain valid snapshot metadata", ErrDamaged, s.path(MetaFile))
 	}
 	s.newest = r
 	s.index.Store(r.Meta.Index)
@@ -207,7 +209,7 @@ func (s *Store) save(r record) error {
 	if r.Format >= level.FileSums {
 		b = checksum.AddToJSON(b)
 	}
-	if err := fsutil.ReplaceReusingBlocks(s.path(metaFile), b); err != nil {
+	if err := fsutil.ReplaceReusingBlocks(s.path(MetaFile), b); err != nil {
 		return err
 	}
 	s.newest = r

@@ -1,0 +1,152 @@
+package replica_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/base/diskfault"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+)
+
+// onSmallDisk returns a configuration change that gives a node a disk of its own, which has 16 MiB.
+func onSmallDisk(t *testing.T) func(*raftstore.Config) {
+	return func(cfg *raftstore.Config) {
+		cfg.Dir = filepath.Join(testutil.SmallDisk(t, 16<<20), "data")
+		cfg.DiskReserve, cfg.LogBytes, cfg.Sessions = 4<<20, 300<<10, 10_000
+	}
+}
+
+// writeSteadily makes the given number of writes of 20 kB to a number of keys. It fails the test if one is refused.
+func writeSteadily(t *testing.T, n *testcluster.Node, writes, keys int) {
+	t.Helper()
+	record := wire.Record{Value: make([]byte, 20_000)}
+	for i := range writes {
+		_, err := n.Put(t.Context(), fmt.Append(nil, "key", i%keys), record, wire.Condition{})
+		testutil.OK(t, err)
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func TestSlowBackupRefusesNoWrite(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, onSmallDisk(t))
+		defer c.Stop()
+		n := c.Leader()
+		writeSteadily(t, n, 50, 50)
+		upload, w := io.Pipe()
+		defer upload.Close()
+		go func() { w.CloseWithError(n.Backup(t.Context(), w)) }()
+		writeSteadily(t, n, 800, 50)
+		_, err := io.Copy(io.Discard, upload)
+		trouble := n.Status().DiskTrouble
+		if !strings.HasPrefix(trouble, diskfault.BackupAborted) || !strings.Contains(fmt.Sprint(err), trouble) {
+			t.Fatalf("Backup returned %v, and the status says %q", err, trouble)
+		}
+		testutil.FillDisk(t, filepath.Dir(n.Config.Dir), 1<<20)
+		testutil.OK(t, n.Backup(t.Context(), io.Discard))
+		if got := n.Status().DiskTrouble; strings.Contains(got, diskfault.BackupAborted) {
+			t.Errorf("after a fast backup, the status says %q", got)
+		}
+	})
+}
+
+// A narrowNetwork sends 200 kB per second on each connection that it dials.
+type narrowNetwork struct{ raftstore.Network }
+
+func (n narrowNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return narrowConn{c}, nil
+}
+
+type narrowConn struct{ net.Conn }
+
+func (c narrowConn) Write(b []byte) (written int, err error) {
+	for chunk := range slices.Chunk(b, 10_000) {
+		if written > 0 {
+			time.Sleep(50 * time.Millisecond)
+		}
+		n, err := c.Conn.Write(chunk)
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}
+
+func TestSlowJoinRefusesNoWrite(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, onSmallDisk(t), func(cfg *raftstore.Config) {
+			cfg.Network = narrowNetwork{cfg.Network}
+		})
+		defer c.Stop()
+		leader := c.Leader()
+		writeSteadily(t, leader, 100, 100)
+		joiner := c.Add("n2", func(cfg *raftstore.Config) {
+			cfg.Peer, cfg.Join = testcluster.FreeAddress(t), []string{leader.Config.Peer}
+		})
+		joiner.Start()
+		writeSteadily(t, leader, 800, 100)
+		for _, got := range []string{leader.Status().DiskTrouble, joiner.Status().Reason} {
+			if !strings.Contains(got, diskfault.SnapshotAborted) {
+				t.Errorf("the status says %q", got)
+			}
+		}
+		// The clients now write less, as the warning advises.
+		joiner.Voters("n1", "n2")
+		testutil.Eventually(t, "the warnings end", func() bool {
+			return leader.Status().DiskTrouble == "" && joiner.Status().Reason == ""
+		})
+	})
+}
+
+func TestEveryMemberNamesTheDiskLimit(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, onSmallDisk(t))
+		defer c.Stop()
+		writeSteadily(t, c.Leader(), 400, 400)
+		for _, n := range c.Running() {
+			if got := n.Status().Databases.List()[0].Evicting; !strings.Contains(got, dblimit.EnlargeDisks) {
+				t.Errorf("%s warns %q", n.Config.Name, got)
+			}
+		}
+	})
+}
+
+func TestLackOfInodesIsNamed(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const inodes = 30
+		c := testcluster.Start(t, 1, onSmallDisk(t))
+		defer c.Stop()
+		n := c.Leader()
+		disk := filepath.Dir(n.Config.Dir)
+		testutil.OK(t, unix.Mount("", disk, "", unix.MS_REMOUNT, fmt.Sprint("nr_inodes=", inodes)))
+		if os.MkdirAll(disk+strings.Repeat("/other", inodes), 0o700) == nil {
+			t.Fatal("the disk has inodes left")
+		}
+		testutil.Eventually(t, "the status names the inodes", func() bool {
+			return strings.Contains(n.Status().DiskTrouble, "no free inodes")
+		})
+		testutil.OK(t, os.RemoveAll(disk+"/other"))
+		testutil.Eventually(t, "the warning ends", func() bool { return n.Status().DiskTrouble == "" })
+	})
+}
