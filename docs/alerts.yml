@@ -68,7 +68,7 @@ groups:
           summary: "The state file of {{ $labels.instance }} is damaged"
           description: "Do not stop the node yet, because it cannot restart. Run dc_admin check, which says how to keep its data."
       - alert: DistcacheFilesLost
-        expr: distcache_files_lost == 1
+        expr: distcache_disk_files_lost == 1
         labels: {severity: critical}
         annotations:
           summary: "Data files of {{ $labels.instance }} are missing"

@@ -38,8 +38,8 @@ tests:
   - name: n2 loses its files, and is replaced
     interval: 15s
     input_series:
-      - {series: 'distcache_files_lost{job="distcache", instance="n1"}', values: '0x40'}
-      - {series: 'distcache_files_lost{job="distcache", instance="n2"}', values: '0x7 1x11 0x20'}
+      - {series: 'distcache_disk_files_lost{job="distcache", instance="n1"}', values: '0x40'}
+      - {series: 'distcache_disk_files_lost{job="distcache", instance="n2"}', values: '0x7 1x11 0x20'}
     alert_rule_test:
       - eval_time: 3m
         alertname: DistcacheFilesLost

@@ -46,8 +46,8 @@ func (s *Store) Salvage(ctx context.Context, w io.Writer) (lost uint64, err erro
 	return count.Load(), err
 }
 
-// An inspector calls read with the node and the log time, like Store.inspect.
-type inspector func(ctx context.Context, read func(n *node, now uint64) error) error
+// An inspectFunc calls read with the node and the log time, like Store.inspect.
+type inspectFunc func(ctx context.Context, read func(n *node, now uint64) error) error
 
 // inspectForSalvage is like inspect, but does not need a leader if the node's files are lost. Such a node cannot be
 // stopped for a recovery from quorum loss.
@@ -71,7 +71,7 @@ const salvageCatchUpTimeout = 5 * time.Second
 type backupOpener func(m *state.Machine, now uint64, ahead int64, h backup.Header) (io.ReadCloser, error)
 
 // writeBackup calls open through inspect, and copies the resulting stream to w.
-func (s *Store) writeBackup(ctx context.Context, w io.Writer, inspect inspector, open backupOpener) error {
+func (s *Store) writeBackup(ctx context.Context, w io.Writer, inspect inspectFunc, open backupOpener) error {
 	var r io.ReadCloser
 	err := inspect(ctx, func(n *node, now uint64) (err error) {
 		r, err = open(n.State, now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
