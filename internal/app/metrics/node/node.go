@@ -62,7 +62,8 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Bool("raft_diverged", "1 if this node has detected that members hold different data.",
 		s.Divergence != "")
 	filesLost := diskfault.IsFilesLost(s.Damage)
-	out.Bool("disk_files_lost", "1 if files that this node uses were deleted, replaced or hidden by a mount.", filesLost)
+	out.Bool("disk_files_lost", "1 if files that this node uses were deleted, replaced or hidden by a mount.",
+		filesLost)
 	out.Bool("state_damaged", "1 if this node has found damage in its state file.", s.Damage != "" && !filesLost)
 	out.Gauge("records", "Unexpired records (Redis and memcached keys). They are included in distcache_sessions.",
 		float64(s.Records))
