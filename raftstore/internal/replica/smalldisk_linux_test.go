@@ -37,6 +37,10 @@ func writeSteadily(t *testing.T, n *testcluster.Node, writes, keys int) {
 	for i := range writes {
 		_, err := n.Put(t.Context(), fmt.Append(nil, "key", i%keys), record, wire.Condition{})
 		testutil.OK(t, err)
+		// Fail early, because waiting for a completely full disk can stop the fake clock.
+		if st := n.Status(); st.DiskFree < st.DiskReserve/2 {
+			t.Fatalf("write %d leaves only %d bytes free", i, st.DiskFree)
+		}
 		time.Sleep(20 * time.Millisecond)
 	}
 }
