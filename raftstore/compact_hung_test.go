@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"context"
@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 )
 
 // TestCloseEndsCompactOnHungDisk checks that Close interrupts a Compact that is waiting for Raft while a disk write
@@ -18,14 +20,13 @@ func TestCloseEndsCompactOnHungDisk(t *testing.T) {
 }
 
 func testCloseEndsCompactOnHungDisk(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), Name: "n1"}
-	WatchDisk(&cfg)
-	s, err := Open(cfg)
+	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
+	rafttest.WatchDisk(&cfg)
+	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)
-	n := s.node.Load()
-	testutil.Eventually(t, "the node leads", n.Leads)
+	testutil.Eventually(t, "the node leads", func() bool { return rafttest.Leads(s) })
 	release := make(chan struct{})
-	disk := s.OnDiskWrite(func() error { <-release; return nil })
+	disk := rafttest.OnDiskWrite(s, func() error { <-release; return nil })
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go s.Add(ctx, []byte("id"), []byte("data"), time.Hour)

@@ -24,6 +24,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // A history is a Raft log written by a test. The entry with index i is entries[i-1].
@@ -88,7 +89,7 @@ func configuration(names ...string) (c raft.Configuration) {
 // session ID and sequence number.
 func addOp(origin, counter uint64, id string) entry.Op {
 	op := removeOp(origin, counter, id)
-	op.Kind, op.Timeout, op.Data = entry.Add, 24*60*minute, fmt.Appendf(nil, "data of %s, %d", id, counter)
+	op.Kind, op.Timeout, op.Data = entry.Add, 24*60*60_000, fmt.Appendf(nil, "data of %s, %d", id, counter)
 	return op
 }
 
@@ -126,7 +127,7 @@ func (h *history) dump(t testing.TB, index uint64) []string {
 		h.dumps = make(map[uint64][]string)
 	}
 	if h.dumps[index] == nil {
-		h.dumps[index] = dump(t, h.state(t, index))
+		h.dumps[index] = statedump.Lines(t, h.state(t, index))
 	}
 	return h.dumps[index]
 }
@@ -318,7 +319,7 @@ func (f *follower) takeSnapshot() {
 func (f *follower) wantState(index uint64) {
 	f.t.Helper()
 	f.waitForApplied(index)
-	if err := DiffDumps(dump(f.t, f.State), f.h.dump(f.t, index)); err != nil {
+	if err := statedump.Diff(statedump.Lines(f.t, f.State), f.h.dump(f.t, index)); err != nil {
 		f.t.Fatalf("at %d: %v", index, err)
 	}
 }

@@ -41,7 +41,7 @@ func openStandalone(t *testing.T, change ...func(*Config)) *Store {
 	s, err := Open(cfg)
 	testutil.OK(t, err)
 	t.Cleanup(func() { s.Close() })
-	testutil.Eventually(t, "the node leads", s.Leads)
+	testutil.Eventually(t, "the node leads", s.node.Load().Leads)
 	return s
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // crashedDir builds the data directory that a follower leaves if it crashes while receiving or installing a snapshot.
@@ -111,7 +112,7 @@ var priorSnapshots = map[string]func(*follower){
 	},
 	// The follower has already installed a snapshot from the leader, whose data extends to aheadIndex+1. Its state is
 	// therefore past the index of the next snapshot (aheadIndex), although its log is not.
-	"a received one": func(f *follower) { f.install(aheadOwn, readStateFile(f.t, f.h.state(f.t, aheadIndex+1))) },
+	"a received one": func(f *follower) { f.install(aheadOwn, statedump.File(f.t, f.h.state(f.t, aheadIndex+1))) },
 }
 
 // TestCrashBetweenReceivingAndInstalling crashes a follower at each step of receiving and installing a snapshot. The
@@ -120,7 +121,7 @@ func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
 	testutil.Large(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
-		content := readStateFile(t, h.state(t, aheadContent))
+		content := statedump.File(t, h.state(t, aheadContent))
 		for i, had := range slices.Sorted(maps.Keys(priorSnapshots)) {
 			if kind != LogBolt && had != "no snapshot" {
 				continue // test the cases with an earlier snapshot on one log backend only
@@ -179,8 +180,8 @@ func (d crashedDir) wantNoLeftovers(had, step string) {
 func TestStateBehindSnapshotIsRefused(t *testing.T) {
 	t.Parallel()
 	h := aheadHistory()
-	content := readStateFile(t, h.state(t, aheadContent))
-	old := readStateFile(t, h.state(t, aheadOwn-1))
+	content := statedump.File(t, h.state(t, aheadContent))
+	old := statedump.File(t, h.state(t, aheadOwn-1))
 	h.dump(t, aheadOwn) // Fill h's cache of dumps now, so that the parallel subtests only read the cache.
 	for name, spoil := range map[string]func(crashedDir){
 		"state of before its own snapshot": func(d crashedDir) { d.write(datadir.StateFile, old) },

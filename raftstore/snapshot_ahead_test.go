@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // These constants are log indexes and entry counts in the log that aheadHistory returns.
@@ -90,7 +91,7 @@ func TestContentAheadOfTheIndex(t *testing.T) {
 	m := h.state(t, aheadOwn)
 	snapshots, err := snapstore.Open(t.TempDir(), m.Stream)
 	testutil.OK(t, err)
-	sink := receive(t, snapshots, h, aheadIndex, readStateFile(t, h.state(t, aheadContent)))
+	sink := receive(t, snapshots, h, aheadIndex, statedump.File(t, h.state(t, aheadContent)))
 	testutil.OK(t, sink.Close())
 	_, r, err := snapshots.Open(sink.ID())
 	testutil.OK(t, err)
@@ -104,7 +105,7 @@ func TestContentAheadOfTheIndex(t *testing.T) {
 		if got != want {
 			t.Errorf("entry %d gave %v, want %v", index, got, want)
 		}
-		if err := DiffDumps(dump(t, m), h.dump(t, max(index, aheadContent))); err != nil {
+		if err := statedump.Diff(statedump.Lines(t, m), h.dump(t, max(index, aheadContent))); err != nil {
 			t.Fatalf("after entry %d: %v", index, err)
 		}
 	}
@@ -143,7 +144,7 @@ func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 func TestFollowerWithContentAhead(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
-		bytes := readStateFile(t, h.state(t, aheadContent))
+		bytes := statedump.File(t, h.state(t, aheadContent))
 		// In each round, "after" is the log index at which the follower restarts, and "own" is the index at which it
 		// takes its own snapshot. Zero means never.
 		own := uint64(0)
@@ -182,7 +183,7 @@ func TestRecoverFromContentAhead(t *testing.T) {
 		h := aheadHistory()
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
-		f.install(aheadIndex, readStateFile(t, h.state(t, aheadContent)))
+		f.install(aheadIndex, statedump.File(t, h.state(t, aheadContent)))
 		f.append(aheadIndex+1, aheadIndex+2)
 		f.stop()
 		id := datadir.NewIdentity("n3")

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // These are the Raft terms that precede historyTerm in the tests of conflicting entries.
@@ -100,7 +101,7 @@ func TestSnapshotOverConflictingEntries(t *testing.T) {
 	testutil.Large(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
-		content := readStateFile(t, h.state(t, aheadContent))
+		content := statedump.File(t, h.state(t, aheadContent))
 		for _, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2, aheadIndex + 200} {
 			for _, again := range []bool{false, true} {
 				t.Logf("up to %d, started again: %v", to, again)
@@ -133,7 +134,7 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 		h := conflictHistory()
 		f := newFollower(t, h, kind)
 		f.appendUpTo(1, aheadIndex+3, aheadOwn)
-		f.install(aheadIndex, readStateFile(t, h.state(t, aheadContent)))
+		f.install(aheadIndex, statedump.File(t, h.state(t, aheadContent)))
 		f.wantLogMatches(aheadIndex+3, historyTerm)
 		f.restart()
 		f.wantLogMatches(aheadIndex+3, historyTerm)
@@ -149,7 +150,7 @@ func TestCrashOverConflictingEntries(t *testing.T) {
 	testutil.Large(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
-		content := readStateFile(t, h.state(t, aheadContent))
+		content := statedump.File(t, h.state(t, aheadContent))
 		for i, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2} {
 			for j, step := range crashSteps {
 				if (i+j)%testutil.Times(3, 1) != 0 {

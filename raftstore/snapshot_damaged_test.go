@@ -3,6 +3,8 @@ package raftstore
 import (
 	"bytes"
 	"testing"
+
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // TestDamagedSnapshotDoesNotKeepFromStarting checks that a follower rejects a corrupt or truncated snapshot, leaves no
@@ -13,7 +15,7 @@ func TestDamagedSnapshotDoesNotKeepFromStarting(t *testing.T) {
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
 		f.wantState(aheadOwn)
-		content := readStateFile(t, h.state(t, aheadContent))
+		content := statedump.File(t, h.state(t, aheadContent))
 		changed := bytes.Clone(content)
 		changed[bytes.Index(changed, []byte("data of last"))] ^= 4
 		for name, bad := range map[string][]byte{"a bit changed": changed, "half of it": content[:len(content)/2]} {

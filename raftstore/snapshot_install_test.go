@@ -11,6 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // TestOwnSnapshotIsOnDisk checks that a node flushes its state file before it records its own snapshot. The process may
@@ -41,7 +42,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
 		f.wantState(aheadOwn)
-		content := readStateFile(t, h.state(t, aheadContent))
+		content := statedump.File(t, h.state(t, aheadContent))
 		half := content[:len(content)/2]
 		for _, bad := range []struct {
 			name  string
@@ -78,7 +79,7 @@ func TestMembershipOfASnapshot(t *testing.T) {
 		h := aheadHistory()
 		for _, at := range []uint64{1, 11, 14, 17} {
 			f := newFollower(t, h, kind)
-			f.install(at, readStateFile(t, h.state(t, h.last()-1)))
+			f.install(at, statedump.File(t, h.state(t, h.last()-1)))
 			for range 2 {
 				f.wantMembers(at)
 				if role := f.Raft.Role(); role != raftnode.Follower {

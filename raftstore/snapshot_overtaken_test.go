@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/test/statedump"
 )
 
 // TestOwnSnapshotIsOvertaken checks that a follower's local snapshot does not replace a newer snapshot that arrives
@@ -20,7 +21,7 @@ func TestOwnSnapshotIsOvertaken(t *testing.T) {
 		f.append(1, aheadOwn)
 		f.wantState(aheadOwn)
 
-		b := readStateFile(t, h.state(t, aheadContent))
+		b := statedump.File(t, h.state(t, aheadContent))
 		r, w := io.Pipe()
 		sent := make(chan error, 1)
 		go func() { sent <- f.send(received, len(b), r) }()

@@ -1,4 +1,4 @@
-package raftstore_test
+package cluster_test
 
 import (
 	"context"
@@ -25,7 +25,7 @@ func testStandaloneNodesBecomeOneCluster(t *testing.T) {
 	rafttest.Add(t, n1.Store, 1)
 	rafttest.Add(t, n3.Store, 2)
 	rafttest.MustJoin(t, n2, n1, false)
-	err := n3.Join(rafttest.CtxFor(t, rafttest.RequestTimeout), []string{n2.Config.Peer}, false)
+	err := n3.Join(rafttest.Ctx(t), []string{n2.Config.Peer}, false)
 	if !errors.Is(err, raftstore.ErrRefused) || !strings.Contains(err.Error(), "1 sessions") {
 		t.Fatalf("a node with a session joined: %v", err)
 	}
@@ -34,7 +34,7 @@ func testStandaloneNodesBecomeOneCluster(t *testing.T) {
 	n1.Voters("n1", "n2", "n3")
 	rafttest.WantSession(t, n3.Store, 1)
 	rafttest.WantNoSession(t, n3.Store, 2)
-	if err := n3.Join(rafttest.CtxFor(t, rafttest.RequestTimeout), []string{n2.Config.Peer},
+	if err := n3.Join(rafttest.Ctx(t), []string{n2.Config.Peer},
 		true); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("a member joined again: %v", err)
 	}
@@ -68,7 +68,7 @@ func testJoinRefusals(t *testing.T) {
 		cfg.Name, cfg.Peer = "n1", testcluster.FreeAddress(t)
 	})
 	twin.Start()
-	err := twin.Join(rafttest.CtxFor(t, rafttest.RequestTimeout), []string{n1.Config.Peer}, false)
+	err := twin.Join(rafttest.Ctx(t), []string{n1.Config.Peer}, false)
 	if !errors.Is(err, raftstore.ErrRefused) || !strings.Contains(err.Error(), "n1") {
 		t.Fatalf("a node took a name that is in use: %v", err)
 	}
@@ -167,7 +167,9 @@ func testAdmissionIsNotCommitted(t *testing.T) {
 		apart := func(name string) bool { return name == old.Config.Name || name == "n4" }
 		return apart(from) != apart(to)
 	})
-	n4 := rafttest.StartNode(t, c, "n4", l.Install, func(cfg *raftstore.Config) { cfg.Join = []string{old.Config.Peer} })
+	n4 := rafttest.StartNode(t, c, "n4", l.Install, func(cfg *raftstore.Config) {
+		cfg.Join = []string{old.Config.Peer}
+	})
 	rafttest.WaitForMember(t, n4, "n4", "in its log", func(raftstore.Member) bool { return true })
 	testcluster.Eventually(t, func() error { return rafttest.CheckAnyLeads(others...) })
 	l.Sever(rafttest.Uncut)
@@ -196,13 +198,15 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 		t.Fatalf("after leaving: %v", err)
 	}
 	first.Voters("n1", "n2", "n3")
-	if err := first.AskToLeave(rafttest.CtxFor(t, testutil.Timeout), rafttest.ID(n4.Store)); err != nil {
+	err := rafttest.AskToLeave(rafttest.CtxFor(t, testutil.Timeout), first.Store, rafttest.ID(n4.Store))
+	if err != nil {
 		t.Errorf("retried leave request: %v", err)
 	}
-	if err := first.AskToLeave(rafttest.CtxFor(t, testutil.Timeout), "n4/another"); !errors.Is(err, raftstore.ErrRefused) {
+	err = rafttest.AskToLeave(rafttest.CtxFor(t, testutil.Timeout), first.Store, "n4/another")
+	if !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("leave request with another ID: got %v, want ErrRefused", err)
 	}
-	n4.NotifyRemoved() // simulate a removal notice that races with Leave
+	rafttest.NotifyRemoved(n4.Store) // simulate a removal notice that races with Leave
 	n4.Stop()
 	if _, err := raftstore.Open(n4.Config); !errors.Is(err, raftstore.ErrLeft) {
 		t.Fatalf("a node that left started again: %v", err)
@@ -222,10 +226,10 @@ func testRemoveDeadNode(t *testing.T) {
 	dead := c.Followers()[0]
 	dead.Stop()
 	other := c.Running()[0]
-	if err := other.RemoveNode(rafttest.CtxFor(t, rafttest.RequestTimeout), "nobody"); !errors.Is(err, raftstore.ErrRefused) {
+	if err := other.RemoveNode(rafttest.Ctx(t), "nobody"); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("removed a node that does not exist: %v", err)
 	}
-	testutil.OK(t, other.RemoveNode(rafttest.CtxFor(t, rafttest.RequestTimeout), dead.Config.Name))
+	testutil.OK(t, other.RemoveNode(rafttest.Ctx(t), dead.Config.Name))
 	var left []string
 	for _, n := range c.Running() {
 		left = append(left, n.Config.Name)
@@ -253,10 +257,10 @@ func testRemoveRunningNode(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	gone, other := c.Others(leader)[0], c.Others(leader)[1]
-	if err := other.RemoveNode(rafttest.CtxFor(t, rafttest.RequestTimeout), gone.Config.Name); !errors.Is(err, raftstore.ErrRefused) {
+	if err := other.RemoveNode(rafttest.Ctx(t), gone.Config.Name); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("removal of a live node via a follower: got %v, want ErrRefused", err)
 	}
-	testutil.OK(t, leader.RemoveNode(rafttest.CtxFor(t, rafttest.RequestTimeout), gone.Config.Name))
+	testutil.OK(t, leader.RemoveNode(rafttest.Ctx(t), gone.Config.Name))
 	<-gone.Done()
 	if err := gone.Err(); !errors.Is(err, raftstore.ErrRemoved) {
 		t.Fatal(err)
@@ -265,7 +269,7 @@ func testRemoveRunningNode(t *testing.T) {
 		t.Fatal("a removed node served a read")
 	}
 	// Simulate a removed node that sends a membership request before it learns of its removal.
-	err := leader.RemoveAs(rafttest.CtxFor(t, rafttest.RequestTimeout), rafttest.ID(gone.Store), other.Config.Name)
+	err := rafttest.RemoveAs(rafttest.Ctx(t), leader.Store, rafttest.ID(gone.Store), other.Config.Name)
 	if !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("removal requested by a removed node: got %v, want ErrRefused", err)
 	}
@@ -386,7 +390,7 @@ func testAddressOfAnotherCluster(t *testing.T) {
 	// Hold elections in the first cluster, so that it has the higher term and keeps dialing the reused address.
 	for range 3 {
 		l := a.Leader()
-		testcluster.Eventually(t, func() error { return l.Transfer(rafttest.CtxFor(t, rafttest.RequestTimeout), "") })
+		testcluster.Eventually(t, func() error { return l.Transfer(rafttest.Ctx(t), "") })
 		rafttest.Add(t, a.Leader().Store, int(time.Now().UnixNano()))
 	}
 	for i := range 5 {

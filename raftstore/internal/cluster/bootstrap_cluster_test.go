@@ -1,4 +1,4 @@
-package raftstore_test
+package cluster_test
 
 import (
 	"errors"
@@ -41,7 +41,7 @@ func testFounderIsGone(t *testing.T) {
 	was := rafttest.ID(n2.Store)
 	rafttest.MustPromise(t, n2, "n1/0badf00d")
 	rafttest.MustPromise(t, n2, "n1/0badf00d")
-	if ok, err := rafttest.Promise(n2.Store, t.Context(), "n3/0badf00d"); ok || err != nil {
+	if ok, err := rafttest.Promise(t.Context(), n2.Store, "n3/0badf00d"); ok || err != nil {
 		t.Fatalf("promise to a second founder: got %v, %v; want false, nil", ok, err)
 	}
 	n2.Restart()
@@ -71,7 +71,7 @@ func testElectedFounderIsGone(t *testing.T) {
 	for _, n := range nodes[1:] {
 		n.Start()
 		rafttest.MustPromise(t, n, "n1/00000001")
-		raftstore.Vote(t, n.Store, "n1")
+		rafttest.Vote(t, n, "n1")
 	}
 	testutil.Eventually(t, "the node reports its vote", func() bool {
 		return strings.Contains(nodes[1].Status().Reason, "has voted for n1")
@@ -115,7 +115,7 @@ func testFounderComesTooLate(t *testing.T) {
 	c, nodes := rafttest.NewListedNodes(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	n1.Start()
-	testutil.OK(t, n1.Bootstrap("n2/0badf00d"))
+	testutil.OK(t, rafttest.Bootstrap(n1.Store, "n2/0badf00d"))
 	was := rafttest.ID(n1.Store)
 	n1.Stop()
 	n2.Start()
@@ -139,7 +139,7 @@ func TestBootstrapRestartsWithoutQuorum(t *testing.T) {
 func testBootstrapRestartsWithoutQuorum(t *testing.T) {
 	c, nodes := rafttest.NewListedNodes(t, 3)
 	nodes[0].Start()
-	testutil.OK(t, nodes[0].Bootstrap("n2/0badf00d"))
+	testutil.OK(t, rafttest.Bootstrap(nodes[0].Store, "n2/0badf00d"))
 	nodes[0].Stop()
 	nodes[0].Start()
 	nodes[1].Start()
@@ -175,10 +175,12 @@ func TestMutualJoin(t *testing.T) {
 		testutil.RunBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			c := testcluster.New(t)
 			n1, n2 := rafttest.StartNode(t, c, "n1"), rafttest.StartNode(t, c, "n2")
-			testcluster.Eventually(t, func() error { return errors.Join(rafttest.CheckAnyLeads(n1), rafttest.CheckAnyLeads(n2)) })
+			testcluster.Eventually(t, func() error {
+				return errors.Join(rafttest.CheckAnyLeads(n1), rafttest.CheckAnyLeads(n2))
+			})
 			done := make(chan error, 2)
 			join := func(a, b *testcluster.Node) {
-				done <- a.Join(rafttest.CtxFor(t, rafttest.RequestTimeout), []string{b.Config.Peer}, true)
+				done <- a.Join(rafttest.Ctx(t), []string{b.Config.Peer}, true)
 			}
 			go join(n1, n2)
 			go join(n2, n1)
@@ -213,8 +215,8 @@ func TestJoinedWhileJoining(t *testing.T) {
 				return errors.Join(rafttest.CheckAnyLeads(n1), rafttest.CheckAnyLeads(n2), rafttest.CheckAnyLeads(n3))
 			})
 			done := make(chan error, 2)
-			go func() { done <- n1.Join(rafttest.CtxFor(t, rafttest.RequestTimeout), []string{n2.Config.Peer}, true) }()
-			go func() { done <- n3.Join(rafttest.CtxFor(t, rafttest.RequestTimeout), []string{n1.Config.Peer}, true) }()
+			go func() { done <- n1.Join(rafttest.Ctx(t), []string{n2.Config.Peer}, true) }()
+			go func() { done <- n3.Join(rafttest.Ctx(t), []string{n1.Config.Peer}, true) }()
 			for range 2 {
 				if err := <-done; err != nil && !errors.Is(err, raftstore.ErrRefused) &&
 					!errors.Is(err, raftstore.ErrNoLeader) {

@@ -1,4 +1,6 @@
-package raftstore
+// Package statedump reads and compares the contents of state machines, for tests. Unlike package rafttest, it does not
+// import package raftstore, so the tests inside that package can use it.
+package statedump
 
 import (
 	"crypto/sha256"
@@ -17,10 +19,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-func dump(t testing.TB, m *state.Machine) (lines []string) {
+const minute = 60 * 1000 // one minute, in milliseconds
+
+// Lines returns the contents of m, with one line per key of its state file.
+func Lines(t testing.TB, m *state.Machine) (lines []string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "dump.db")
-	testutil.OK(t, os.WriteFile(path, readStateFile(t, m), 0o600))
+	testutil.OK(t, os.WriteFile(path, File(t, m), 0o600))
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
 	testutil.OK(t, err)
 	defer db.Close()
@@ -58,9 +63,9 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 	return lines
 }
 
-// readStateFile flushes m and returns the bytes of its state file. It retries if an incoming snapshot replaces the file
+// File flushes m and returns the bytes of its state file. It retries if an incoming snapshot replaces the file
 // during the read.
-func readStateFile(t testing.TB, m *state.Machine) []byte {
+func File(t testing.TB, m *state.Machine) []byte {
 	t.Helper()
 	for {
 		_, r, err := m.Stream()
@@ -76,10 +81,8 @@ func readStateFile(t testing.TB, m *state.Machine) []byte {
 	}
 }
 
-const minute = 60 * 1000 // one minute, in milliseconds
-
-// DiffDumps returns nil if two results of Dump are equal, and otherwise an error that shows both.
-func DiffDumps(got, want []string) error {
+// Diff returns nil if two results of Lines are equal, and otherwise an error that shows both.
+func Diff(got, want []string) error {
 	a, b := strings.Join(got, "\n"), strings.Join(want, "\n")
 	if a == b {
 		return nil
