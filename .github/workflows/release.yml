@@ -22,7 +22,7 @@ jobs:
           check-latest: true # The programs contain the standard library, so they need its security fixes.
           cache: false
       - run: make dist
-      - run: internal/e2e/dist/images.sh dist "${GITHUB_REF_NAME#v}"
+      - run: contrib/packaging/images.sh dist "${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --notes "See CHANGELOG.md."
         env:
           GH_TOKEN: ${{ github.token }}

@@ -17,7 +17,8 @@ func TestPackagedLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
 	for _, guides := range []string{"docs", "."} {
 		top := t.TempDir()
-		if out, err := exec.Command("sh", "docs.sh", top, guides).CombinedOutput(); err != nil {
+		script := testutil.SourcePath("contrib/packaging/docs.sh")
+		if out, err := exec.Command("sh", script, top, guides).CombinedOutput(); err != nil {
 			t.Fatalf("docs.sh: %v\n%s", err, out)
 		}
 		readme, err := os.ReadFile(filepath.Join(top, "README.md"))

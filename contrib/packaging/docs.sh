@@ -4,7 +4,7 @@
 # link to, into TOP/GUIDES. GUIDES is "docs", as in the repository, or ".".
 set -eu
 top=$1 guides=$2
-from=$(dirname "$0")/../../..
+from=$(dirname "$0")/../..
 mkdir -p "$top/$guides/man" "$top/$guides/systemd" "$top/$guides/wireshark"
 
 # Packages have no source code, so a link to a Go package becomes its text.

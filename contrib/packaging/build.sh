@@ -5,7 +5,7 @@
 set -eu
 umask 022
 export LC_ALL=C TZ=UTC
-cd "$(dirname "$0")/../../.."
+cd "$(dirname "$0")/../.."
 
 case $VERSION in
 *[!A-Za-z0-9.+~-]*)
@@ -66,7 +66,7 @@ archive() { # ARCH
 	mkdir "$top/systemd" "$top/deploy" "$top/deploy/empty"
 	cp docs/systemd/*.service docs/systemd/*.socket "$top/systemd"
 	cp -RL docs/deploy/[!.]* "$top/deploy"
-	internal/e2e/dist/docs.sh "$top" docs
+	contrib/packaging/docs.sh "$top" docs
 	cp "$stage/THIRD-PARTY-NOTICES" "$top"
 	# Helm accepts only a semantic version. With any other VERSION, the chart keeps the number in the source.
 	if echo "${VERSION#v}" | grep -qE '^[0-9]+\.[0-9]+\.[0-9]+(-[A-Za-z0-9.-]+)?(\+[A-Za-z0-9.-]+)?$'; then
@@ -98,13 +98,13 @@ debian_changelog() {
 
 	  * The changes are in /usr/share/doc/distcache/CHANGELOG.md.
 
-	 -- $(sed -n 's/^Maintainer: //p' internal/e2e/dist/deb/control)  $(date -R -d "@$SOURCE_DATE_EPOCH")
+	 -- $(sed -n 's/^Maintainer: //p' contrib/packaging/deb/control)  $(date -R -d "@$SOURCE_DATE_EPOCH")
 	END
 }
 
 package() { # ARCH
 	root=$stage/deb
-	deb=internal/e2e/dist/deb
+	deb=contrib/packaging/deb
 	doc=$root/usr/share/doc/distcache
 	units=$root/usr/lib/systemd/system
 	mkdir -p "$root/DEBIAN" "$root/usr/bin" "$root/etc/logrotate.d" "$root/usr/share/man/man1" \
@@ -137,7 +137,7 @@ package() { # ARCH
 	debian_changelog | gzip -9n >"$doc/changelog.gz"
 	mkdir -p "$root/usr/share/lintian/overrides"
 	cp $deb/lintian "$root/usr/share/lintian/overrides/distcache"
-	internal/e2e/dist/docs.sh "$doc" .
+	contrib/packaging/docs.sh "$doc" .
 
 	(cd "$root" && find etc -type f | sort | sed 's|^|/|') >"$root/DEBIAN/conffiles"
 	size=$(du -sk --apparent-size --exclude=DEBIAN "$root" | cut -f 1)
@@ -152,7 +152,7 @@ package() { # ARCH
 
 for arch in $ARCHS; do
 	build "$arch" "$stage/$arch"
-	CGO_ENABLED=0 GOOS=linux GOARCH=$arch internal/e2e/dist/notices.sh >"$stage/THIRD-PARTY-NOTICES"
+	CGO_ENABLED=0 GOOS=linux GOARCH=$arch contrib/packaging/notices.sh >"$stage/THIRD-PARTY-NOTICES"
 	archive "$arch"
 	if command -v dpkg-deb >/dev/null; then
 		package "$arch"
