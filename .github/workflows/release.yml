@@ -21,7 +21,7 @@ jobs:
           go-version: "1.26"
           check-latest: true # The programs contain the standard library, so they need its security fixes.
           cache: false
-      - run: make dist
+      - run: make dist VERSION="${GITHUB_REF_NAME#v}"
       - run: contrib/packaging/images.sh dist "${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --notes "See CHANGELOG.md."
         env:

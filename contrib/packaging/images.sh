@@ -11,7 +11,7 @@ trap 'rm -rf "$stage"' EXIT
 
 for archive in "distcache-$version"-linux-*.tar.gz; do
 	if [ ! -f "$archive" ]; then
-		echo "$1 has no archive of version $version. A tag must match internal/app/config/version.go." >&2
+		echo "$1 has no archive of version $version. Run \"make dist VERSION=$version\" first." >&2
 		exit 1
 	fi
 	name=${archive%.tar.gz}
