@@ -74,6 +74,10 @@ func (a Address) isListening() (bool, error) {
 	}
 	v, err := unix.GetsockoptInt(a.read, unix.SOL_SOCKET, unix.SO_ACCEPTCONN)
 	switch {
+	case errors.Is(err, unix.ENOPROTOOPT):
+		// macOS cannot read this option. An inherited socket is either connected or listening, so ask for its peer.
+		_, err := unix.Getpeername(a.read)
+		return errors.Is(err, unix.ENOTCONN), nil
 	case errors.Is(err, unix.ENOTSOCK):
 		return false, &addressError{a.String(), fmt.Sprintf(
 			"descriptor %d is not a socket; use FD:READ:WRITE for a pair of pipes or files", a.read)}

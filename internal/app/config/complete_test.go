@@ -45,6 +45,9 @@ func TestCompletion(t *testing.T) {
 // testBashCompletion checks completionCases by calling the completion function with the variables that bash would set.
 func testBashCompletion(t *testing.T, dir string, env []string) {
 	testutil.Needs(t, "bash")
+	if exec.Command("bash", "-c", "((BASH_VERSINFO[0] >= 4))").Run() != nil {
+		testutil.Missing(t, "the completion script needs bash 4 or later; macOS comes with 3.2")
+	}
 	for _, try := range completionCases {
 		words := strings.Split(try.line, " ")
 		cmd := exec.Command("bash", "--norc", "-c", `source <(dc_admin completion bash)

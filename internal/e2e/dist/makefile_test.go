@@ -93,3 +93,29 @@ func TestInstallBuildsOnlyWithGo(t *testing.T) {
 		})
 	}
 }
+
+// TestMakeShortensTMPDIR checks that the tests get a temporary directory that leaves room for the paths of sockets.
+func TestMakeShortensTMPDIR(t *testing.T) {
+	testutil.Needs(t, "make")
+	tmpdir := func(env string, args ...string) string {
+		t.Helper()
+		cmd := exec.Command("make", append(args, "-s", "test", "GO=true", "TESTRUN=echo $$TMPDIR; true")...)
+		cmd.Dir = testutil.SourcePath(".")
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), env}
+		out, err := cmd.Output()
+		testutil.OK(t, err)
+		return strings.TrimSpace(string(out))
+	}
+	if got := tmpdir("TMPDIR=/var/tmp"); got != "/var/tmp" {
+		t.Errorf("a short TMPDIR was replaced with %q", got)
+	}
+	if tmpdir("TMPDIR=") == "" {
+		testutil.Missing(t, "neither /dev/shm nor /tmp is usable")
+	}
+	long := "TMPDIR=" + t.TempDir()
+	for source, got := range map[string]string{"environment": tmpdir(long), "arguments": tmpdir("TMPDIR=", long)} {
+		if got == "" || len(got) > len("/private/tmp") {
+			t.Errorf("with a long TMPDIR in the %s, the tests get %q", source, got)
+		}
+	}
+}
