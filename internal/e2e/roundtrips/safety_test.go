@@ -8,6 +8,7 @@ import (
 	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -44,26 +45,63 @@ func (s *site) leaderAccepts(p witness.Proof) bool {
 	return trips == 0
 }
 
+// depose adds a session. It then makes next the leader, and removes the session without the old leader's knowledge.
+func (s *site) depose(next *testcluster.Node) {
+	t := s.t
+	testutil.OK(t, s.proxy.Add(t.Context(), sessionID, []byte("v"), time.Hour))
+	oldProof := s.proofOf(next)
+
+	// A transfer starts the election at once. Cut the leader off before the request for its vote arrives.
+	go s.leader.Transfer(t.Context(), next.Config.Name)
+	for i := 0; i < 1000 && next.Status().Term == oldProof.Term; i++ {
+		time.Sleep(rtt / 10)
+	}
+	s.leader.Isolate()
+	testutil.OK(t, next.Remove(t.Context(), sessionID))
+	if !s.leaderAccepts(oldProof) {
+		t.Fatal("the old leader has stopped serving too early for this test")
+	}
+}
+
 // TestDeposedLeader checks that a proxy returns no stale value from a leader that does not know yet that it is deposed.
+// The first follower is the proxy's witness.
 func TestDeposedLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		next      int           // the follower that becomes the leader
+		roundTrip time.Duration // between the proxy and the followers, after the election
+	}{
+		"the witness leads":                  {0, rtt},
+		"the witness follows the new leader": {1, rtt},
+		"the witness is late":                {0, 10 * rtt},
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			s := startSite(t, options{})
+			s.wantReads(1)
+			s.depose(s.followers[c.next])
+			s.setRoundTrip(c.roundTrip, s.followers...)
+			if err := s.proxy.Have(t.Context(), sessionID); err != wire.NotOK {
+				t.Errorf("got %v for a session that was removed, want NotOK", err)
+			}
+		})
+	}
+}
+
+// TestProofNeedsAQuorum checks that a proof loses its value when the cluster grows within the proof's term.
+func TestProofNeedsAQuorum(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, options{})
-		s.wantReads(1)
-		testutil.OK(t, s.proxy.Add(t.Context(), sessionID, []byte("v"), time.Hour))
-		oldProof := s.proofOf(s.followers[0])
-
-		// A transfer starts the election at once. Cut the leader off before the request for its vote arrives.
-		go s.leader.Transfer(t.Context(), s.followers[0].Config.Name)
-		for i := 0; i < 1000 && s.followers[0].Status().Term == oldProof.Term; i++ {
-			time.Sleep(rtt / 10)
+		proof := s.proofOf(s.followers[0])
+		fourth := s.cluster.Add("n4", func(cfg *raftstore.Config) {
+			cfg.Peer, cfg.Join = testcluster.FreeAddress(t), []string{s.leader.Config.Peer}
+		})
+		fourth.Start()
+		fourth.Voters("n1", "n2", "n3", "n4")
+		if s.leaderAccepts(proof) {
+			t.Error("the leader takes two of four voters for a quorum")
 		}
-		s.leader.Isolate()
-		testutil.OK(t, s.followers[0].Remove(t.Context(), sessionID))
-		if !s.leaderAccepts(oldProof) {
-			t.Fatal("the old leader has stopped serving too early for this test")
-		}
-		if err := s.proxy.Have(t.Context(), sessionID); err != wire.NotOK {
-			t.Errorf("got %v for a session that was removed, want NotOK", err)
+		testutil.OK(t, fourth.Leave(t.Context(), func() {}))
+		if !s.leaderAccepts(proof) {
+			t.Error("the leader does not accept the proof with three voters either")
 		}
 	})
 }
@@ -97,7 +135,6 @@ func TestOnlyFollowersGiveProofs(t *testing.T) {
 		if !s.proofOf(s.leader).IsZero() {
 			t.Error("the leader gives a proof")
 		}
-		// The leader does not contact a copied or emptied node either.
 		s.followers[0].Isolate()
 		testutil.Eventually(t, "a node without a leader gives no proof", func() bool {
 			return s.proofOf(s.followers[0]).IsZero()
@@ -167,6 +204,25 @@ func TestLeaseStartsAtTheLastAcknowledgment(t *testing.T) {
 		time.Sleep(access.Lease * 3 / 4)
 		if _, isLeased := user.Current(); isLeased {
 			t.Error("the lease has outlasted the last acknowledgment by more than access.Lease")
+		}
+	})
+}
+
+// TestLeaseNeedsAQuorum checks that the acknowledgments of one follower of four do not renew the access rules' lease.
+func TestLeaseNeedsAQuorum(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, options{nodes: 5})
+		testutil.OK(t, s.proxy.Close())
+		user := access.Relayed(s.leader.AccessGuard(), "user", "")
+		for _, n := range s.followers[1:] {
+			n.Isolate()
+		}
+		for range 8 {
+			user.Current() // Each use may start a renewal.
+			time.Sleep(access.Lease / 8)
+		}
+		if _, isLeased := user.Current(); isLeased {
+			t.Error("two of five voters have renewed the lease")
 		}
 	})
 }
