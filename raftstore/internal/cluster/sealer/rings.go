@@ -31,7 +31,8 @@ import (
 //  6. Sealing starts when a majority responds and no member has recently reported that it has no key. Until then, nodes
 //     with a key keep writing plaintext, so that every member can read the data.
 //  7. Once one node seals, all nodes with a key seal, and none stops again. Otherwise starting one node without a key
-//     would disable sealing for the whole cluster.
+//     would disable sealing for the whole cluster. The first node that seals may lose its key before the others have
+//     polled it, so the stored items count as evidence too (see hasSealedItems).
 //
 // A node that has just started does not yet know whether to seal. Its writes wait until a majority has responded, which
 // they need anyway.
@@ -159,6 +160,25 @@ func (v *memberKeys) countWithRing(ring string, onlyVoters bool) (n int) {
 		}
 	}
 	return n
+}
+
+// hasSealedItems reports whether stored items are encrypted with a key ring that at least half of the voters have. own
+// lists this node's rings, and items counts its items per ring ID.
+//
+// A ring that fewer voters have does not count. If a cluster has run without its key, the first node that gets the key
+// back would otherwise make all other nodes unready.
+func (v *memberKeys) hasSealedItems(own ringSet, items map[string]int) bool {
+	rings := slices.Clone(own)
+	for _, m := range v.responded {
+		rings = append(rings, m.rings...)
+	}
+	return slices.ContainsFunc(rings, func(ring string) bool {
+		holders := v.countWithRing(ring, true)
+		if v.votes && own.has(ring) {
+			holders++
+		}
+		return items[idOf(ring)] > 0 && 2*holders >= v.voters
+	})
 }
 
 // common reports whether all other members have responded and have the given key ring.

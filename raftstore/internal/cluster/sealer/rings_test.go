@@ -48,6 +48,27 @@ func TestChooseRing(t *testing.T) {
 	}
 }
 
+func TestHasSealedItems(t *testing.T) {
+	for name, c := range map[string]struct {
+		rings []string // the rings of each voter, beginning with this node
+		want  bool
+	}{
+		"this node and another":   {[]string{"used:1", "used:1", ""}, true},
+		"the two others":          {[]string{"", "used:1", "used:1"}, true},
+		"one of two":              {[]string{"used:1", ""}, true},
+		"one of three":            {[]string{"used:1", "", ""}, false},
+		"a ring that is not used": {[]string{"new:2", "new:2", ""}, false},
+	} {
+		v := memberKeys{voters: len(c.rings), votes: true}
+		for _, r := range c.rings[1:] {
+			v.responded = append(v.responded, member{voter: true, rings: parseRings(r)})
+		}
+		if got := v.hasSealedItems(parseRings(c.rings[0]), map[string]int{"used": 1}); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 // TestCommonRing checks that a set of encryption keys (a key ring) counts as shared by all members only if every member
 // has responded and has it.
 func TestCommonRing(t *testing.T) {

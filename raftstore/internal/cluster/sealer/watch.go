@@ -72,7 +72,8 @@ func (w *watcher) Observe(all probe.Results) {
 	s.advanceKeys(n)
 	w.logMissingRings()
 	v, own := w.collectKeys(n.ID, all, time.Now()), s.rings()
-	v.seals = v.seals || s.Dir.Identity().Sealing
+	items := itemsByRingID(n.State)
+	v.seals = v.seals || s.Dir.Identity().Sealing || v.hasSealedItems(own, items)
 	if !v.majority() {
 		if d := s.decided.Load(); d != nil {
 			last := *d
@@ -83,7 +84,7 @@ func (w *watcher) Observe(all probe.Results) {
 	}
 	early := s.earlyRings()
 	d := decision{keyless: v.keyless, clean: v.clean(), trouble: s.problems(&v, own, early)}
-	d.compared, d.wrongKey = true, v.wrongKey(s.Name, own, itemsByRingID(n.State))
+	d.compared, d.wrongKey = true, v.wrongKey(s.Name, own, items)
 	n.Health.SetWrongKey(d.wrongKey != "" || v.majorityRingHolder(own) != "")
 	if ring := v.choose(own, early); ring != "" {
 		id, err := s.use(idOf(ring))
