@@ -29,6 +29,7 @@ import (
 // A testCluster is three dc_server processes and one dc_client proxy, all configured with TLS certificates.
 type testCluster struct {
 	bin, dir string
+	started  time.Time
 	servers  procs.Cluster
 	tcp      []string // addresses of the nodes' plaintext admin listeners
 	tls      []string // addresses of the nodes' TLS admin listeners
@@ -36,9 +37,16 @@ type testCluster struct {
 	socket   string // path of the proxy's Unix socket
 }
 
-// defaultGCEnv restores Go's default garbage collector setting for child processes. With the GOGC value that "make
-// test" sets, they would use twice the memory and exceed the tests' bounds.
-var defaultGCEnv = []string{"GOGC=100"}
+const (
+	// memoryLimit is the -memory-limit of every process, from which the sizes of its buffers follow.
+	memoryLimit = 256 << 20
+	// maxMemory is the bound on a process's resident memory that docs/reference/differences.md gives. It does not
+	// limit the growth during one test, because that depends on the garbage and the backlog of the previous test.
+	maxMemory = memoryLimit * 3 / 2
+)
+
+// defaultGCEnv clears the GOGC that "make test" sets, so that child processes collect garbage as in production.
+var defaultGCEnv = []string{"GOGC="}
 
 // cluster is the cluster that all tests in this package share.
 var cluster = new(testCluster)
@@ -72,7 +80,7 @@ func (f *testCluster) stop() {
 
 // start builds the programs in dir, creates certificates, and starts the nodes and the proxy.
 func (f *testCluster) start(dir string) (err error) {
-	f.dir = dir
+	f.dir, f.started = dir, time.Now()
 	if f.bin, err = testutil.Programs(filepath.Join(dir, "bin"), "dc_server", "dc_client", "dc_admin"); err != nil {
 		return err
 	}
@@ -92,7 +100,7 @@ func (f *testCluster) start(dir string) (err error) {
 	}
 	f.socket = filepath.Join(f.dir, "scache")
 	f.proxy = f.servers.Proxy("proxy", f.bin, "-listen", "UNIX:"+f.socket,
-		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s")
+		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s", "-memory-limit", strconv.Itoa(memoryLimit))
 	f.proxy.Env = defaultGCEnv
 	if err := f.proxy.Start(); err != nil {
 		return err
@@ -142,7 +150,7 @@ func (f *testCluster) newNodes(dir string) (servers procs.Cluster, tcp, tls []st
 		}
 		tcp, tls = append(tcp, free[0]), append(tls, free[1])
 		s.Flags("-cluster", servers.Members(), "-certs", filepath.Join(f.dir, "ca", s.Name),
-			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1],
+			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1], "-memory-limit", strconv.Itoa(memoryLimit),
 			"-heartbeat", "10s", "-timeout", "60s") // avoid spurious elections and timeouts on a busy machine
 	}
 	return servers, tcp, tls, nil
@@ -205,8 +213,8 @@ type baseline struct {
 var planted = []byte("a session that nobody may see")
 
 // expectUnharmed stores a session and records the state of the cluster. When the test ends, it checks that the state is
-// unchanged and that no process's peak memory grew by more than maxGrowth bytes.
-func expectUnharmed(t *testing.T, maxGrowth int64) *baseline {
+// unchanged and that no process's peak memory exceeded maxMemory.
+func expectUnharmed(t *testing.T) *baseline {
 	t.Helper()
 	testutil.NeedsLinux(t, "/proc")
 	// Use a unique session ID, because "go test -count" repeats the test against the same cluster.
@@ -220,7 +228,7 @@ func expectUnharmed(t *testing.T, maxGrowth int64) *baseline {
 		testutil.OK(t, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.Pid()), []byte("5"), 0))
 		w.memory = append(w.memory, peakMemory(t, p))
 	}
-	t.Cleanup(func() { w.verify(maxGrowth) })
+	t.Cleanup(w.verify)
 	return w
 }
 
@@ -261,9 +269,8 @@ func memberList(t *testing.T) string {
 }
 
 // verify checks that the attack did no harm. The cluster must still serve requests. Its processes, its members and the
-// session stored before the attack must be unchanged. No process's peak memory may have grown by more than maxGrowth
-// bytes.
-func (w *baseline) verify(maxGrowth int64) {
+// session stored before the attack must be unchanged. No process's peak memory may have exceeded maxMemory.
+func (w *baseline) verify() {
 	t := w.t
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
@@ -271,11 +278,6 @@ func (w *baseline) verify(maxGrowth int64) {
 		testutil.OK(t, p.Died())
 		if p.Pid() != w.pids[i] {
 			t.Errorf("%s was restarted", p.Name)
-		}
-		most := peakMemory(t, p)
-		t.Logf("%s: %d MiB before the attack, peak %d MiB", p.Name, w.memory[i]>>20, most>>20)
-		if most > w.memory[i]+maxGrowth {
-			t.Errorf("%s used too much memory: peak %d MiB, up from %d MiB", p.Name, most>>20, w.memory[i]>>20)
 		}
 	}
 	clients := []*client.Client{}
@@ -308,13 +310,22 @@ func (w *baseline) verify(maxGrowth int64) {
 		}
 	}
 	t.Logf("all processes responded within %v after the attack", time.Since(began).Round(time.Millisecond))
+	// Check the memory last, so that the peak includes the backlog.
+	for i, p := range cluster.processes() {
+		most := peakMemory(t, p)
+		t.Logf("%s: %d MiB before the attack, peak %d MiB", p.Name, w.memory[i]>>20, most>>20)
+		if most > maxMemory {
+			t.Errorf("%s used too much memory: peak %d MiB, want at most %d MiB", p.Name, most>>20, maxMemory>>20)
+		}
+	}
 	if got := memberList(t); got != w.members {
 		t.Errorf("members changed: got\n%swant\n%s", got, w.members)
 	}
 }
 
 // attackUntilLogged repeats attack until the log of s has a line that contains all the given words. Repeating is
-// necessary because the log is rate limited and may drop the first message. The test fails if more than 40 lines match.
+// necessary because the log is rate limited and may drop the first message. The test fails if more lines match than the
+// rate limit allows.
 func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...string) {
 	t.Helper()
 	count := func() (n int) {
@@ -331,8 +342,10 @@ func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...st
 		}
 		return nil
 	})
-	if n := count(); n > 40 { // the log allows a burst of ten messages, then one per second
-		t.Errorf("%s logged %q %d times, want at most 40", s.Name, words, n)
+	n := count()
+	allowed := 10 + int(time.Since(cluster.started).Seconds()) // a burst of ten messages, then one per second
+	if n > allowed {
+		t.Errorf("%s logged %q %d times, want at most %d", s.Name, words, n, allowed)
 	}
 }
 

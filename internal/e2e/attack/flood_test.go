@@ -54,7 +54,7 @@ func flood(t *testing.T, at string) (stop func() int64) {
 // TestFloodOfConnections checks that members can still reach a node whose peer port is flooded with connections.
 func TestFloodOfConnections(t *testing.T) {
 	onlyWithMakeAttack(t)
-	expectUnharmed(t, 100<<20)
+	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	victim := victims[0]
 	hello := encodePeerRequest(m.id, opHello, "{}")
@@ -111,7 +111,7 @@ func TestHalfOpenHandshakes(t *testing.T) {
 // the responses.
 func TestUnreadPeerResponses(t *testing.T) {
 	onlyWithMakeAttack(t)
-	expectUnharmed(t, 700<<20)
+	expectUnharmed(t)
 	leader, _ := cluster.findLeader(t)
 	c := cluster.client(t, leader)
 	defer c.Close()

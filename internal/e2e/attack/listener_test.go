@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func httpClient(t *testing.T, network, at string, cfg *tls.Config) *http.Client 
 // TestHalfOpenAdminRequests checks that an admin listener serves health checks despite many idle connections and
 // incomplete requests.
 func TestHalfOpenAdminRequests(t *testing.T) {
-	expectUnharmed(t, 64<<20)
+	expectUnharmed(t)
 	victim := cluster.servers[0]
 	watch := loadCert(t, "ca", "watch").Client(tlsconf.ClientOptions{Host: "127.0.0.1", Roles: tlsconf.Roles})
 	for _, l := range []struct {
@@ -77,7 +78,7 @@ func addLargestSession(t *testing.T, c *client.Client) []byte {
 // values and do not read the responses.
 func TestClientsThatNeverRead(t *testing.T) {
 	onlyWithMakeAttack(t)
-	expectUnharmed(t, 900<<20)
+	expectUnharmed(t)
 	c := cluster.client(t, cluster.servers[0])
 	defer c.Close()
 	get := wire.AppendMessage(nil, &wire.Message{Op: 1, Payload: addLargestSession(t, c)})
@@ -114,13 +115,16 @@ func TestClientsThatNeverRead(t *testing.T) {
 // large request.
 func TestIncompleteRequests(t *testing.T) {
 	onlyWithMakeAttack(t)
-	expectUnharmed(t, 700<<20)
+	expectUnharmed(t)
 	store := wire.AppendMessage(nil, &wire.Message{Op: wire.OpStore, Payload: make([]byte, wire.MaxValue)})
+	// Write concurrently, because the proxy makes a connection wait for memory before it closes the connection.
+	var all sync.WaitGroup
 	for range scaled(1500) {
 		c := dial(t, "unix", cluster.socket)
 		testutil.OK(t, c.SetWriteDeadline(time.Now().Add(testutil.Timeout)))
-		_, _ = c.Write(store[:len(store)-1]) // the proxy may close the connection mid-write
+		all.Go(func() { _, _ = c.Write(store[:len(store)-1]) }) // the proxy may close the connection mid-write
 	}
+	all.Wait()
 }
 
 // TestCrossSiteRequests checks that a malicious web page cannot use an administrator's browser to call the admin API,

@@ -90,7 +90,7 @@ func asJSON(t *testing.T, v map[string]any) []byte {
 // TestNonMemberRequests checks that a node with a valid certificate that is not a cluster member cannot execute
 // requests, and learns nothing about the stored sessions or the nodes' state.
 func TestNonMemberRequests(t *testing.T) {
-	w := expectUnharmed(t, 64<<20)
+	w := expectUnharmed(t)
 	leader, others := cluster.findLeader(t)
 	m := outsider(t)
 	for _, victim := range []*procs.Server{leader, others[0]} {
@@ -123,7 +123,7 @@ func TestNonMemberRequests(t *testing.T) {
 // the node to remember.
 func TestInventedSessions(t *testing.T) {
 	testutil.Large(t)
-	expectUnharmed(t, 300<<20)
+	expectUnharmed(t)
 	leader, _ := cluster.findLeader(t)
 	m, _ := rogueMember(t)
 	c := m.dialPeerRPC(leader)
@@ -164,7 +164,7 @@ func TestInventedSessions(t *testing.T) {
 // each request, and does not block a leadership transfer.
 func TestForgedJoins(t *testing.T) {
 	onlyWithMakeAttack(t)
-	expectUnharmed(t, 100<<20)
+	expectUnharmed(t)
 	leader, others := cluster.findLeader(t)
 	// This listener stands in for an internal service that the attacker cannot reach directly.
 	inside := testutil.Listen(t, "tcp")
@@ -248,7 +248,7 @@ func TestOutsiderCannotBootstrap(t *testing.T) {
 // TestRogueMemberCannotRemoveNodes checks that a compromised member cannot make the leader remove healthy nodes, which
 // would shut those nodes down.
 func TestRogueMemberCannotRemoveNodes(t *testing.T) {
-	expectUnharmed(t, 64<<20)
+	expectUnharmed(t)
 	leader, others := cluster.findLeader(t)
 	m := rogueNode{t, others[0].Name, serverID(t, others[0])}
 	c := m.dialPeerRPC(leader)

@@ -104,7 +104,7 @@ func outsider(t *testing.T) rogueNode { return rogueNode{t, "n9", "n9/00000009"}
 // TestForgedRequests checks that nodes reject Raft requests that contain undecodable entries, would overwrite committed
 // entries, or come from a non-member.
 func TestForgedRequests(t *testing.T) {
-	expectUnharmed(t, 64<<20)
+	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	for _, victim := range victims {
 		st, err := victim.Status(t.Context())
@@ -163,7 +163,7 @@ func field(name string, n uint32) []byte {
 // for them.
 func TestHugeRequests(t *testing.T) {
 	testutil.Large(t)
-	expectUnharmed(t, 400<<20)
+	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	victim, chunk := victims[0], make([]byte, 1<<20)
 	var all sync.WaitGroup
@@ -191,7 +191,7 @@ func TestHugeRequests(t *testing.T) {
 // TestHugeSnapshot checks that a node rejects a snapshot that announces an impossible size, and does not install a 2
 // GiB snapshot of zeros.
 func TestHugeSnapshot(t *testing.T) {
-	expectUnharmed(t, 100<<20)
+	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	for _, victim := range victims {
 		attackUntilLogged(t, victim, func() {
@@ -239,7 +239,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 // descriptors.
 func TestManyConnections(t *testing.T) {
 	onlyWithMakeAttack(t)
-	expectUnharmed(t, 150<<20)
+	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	victim := victims[0]
 	to := serverID(t, victim)

@@ -40,7 +40,7 @@ var (
 // TestUnauthorizedPeers checks that the peer port sends no data to anyone who lacks a matching node certificate from
 // this cluster's CA, and that the node logs the reason.
 func TestUnauthorizedPeers(t *testing.T) {
-	expectUnharmed(t, 64<<20)
+	expectUnharmed(t)
 	victim := cluster.servers[0]
 	for _, s := range []struct {
 		name string
