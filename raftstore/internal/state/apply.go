@@ -41,7 +41,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	m.extendHash(index, term, data, before)
 	m.feed.Commit(index, m.feedStamp())
 	m.startAudit()
-	if m.backlog.dirty.bytes > m.opts.FlushBytes {
+	if m.backlog.dirty.bytes > m.earlyFlushBytes() {
 		m.flusher.flushSoon()
 	}
 	return results, nil

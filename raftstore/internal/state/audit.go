@@ -258,7 +258,7 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	err = new(boltfile.ReadAhead).Cursor(items).ForEach(func(key, record []byte) error {
+	err = boltfile.ForEach(tx, sessionsBucket, func(key, record []byte) error {
 		if len(key) != keySize {
 			return errRecord
 		}

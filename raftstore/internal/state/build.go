@@ -2,7 +2,9 @@ package state
 
 import (
 	"bytes"
+	"slices"
 
+	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -58,7 +60,29 @@ func (b *builder) run() {
 		}
 		b.empty <- batch[:0]
 	}
+	b.index.rankByExpiry()
 	b.duplicate <- duplicate
+}
+
+// rankByExpiry makes a loaded index evict first the records that expire first, in whatever order they were loaded.
+func (x *index) rankByExpiry() {
+	compare := func(a, b ref) int {
+		p, q := x.at(a), x.at(b)
+		return splitItemKey{p.expiry, p.seq}.compare(splitItemKey{q.expiry, q.seq})
+	}
+	if x.scans == nil { // Only records have a rank.
+		return
+	}
+	wasLoadedInOrder := slices.IsSorted(x.order) && slices.IsSortedFunc(x.order, compare)
+	if wasLoadedInOrder {
+		return
+	}
+	slices.SortFunc(x.order, compare) // A sorted slice is a valid heap.
+	x.uses = eviction.Table{}
+	for i, r := range x.order {
+		x.at(r).pos = uint32(i)
+		x.noteWrite(r)
+	}
 }
 
 // add queues an item for insertion into the index. The caller may reuse id after add returns.

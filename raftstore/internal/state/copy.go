@@ -200,8 +200,10 @@ func (c *compaction) recopyBatch(keys [][keySize]byte) error {
 	})
 }
 
-// copyMeta copies the meta bucket, and completes the new file's checksum.
+// copyMeta copies the meta bucket, and completes the new file's checksum. As the copy's last transaction, it also
+// stores the freelist of a large file.
 func (c *compaction) copyMeta() error {
+	c.to.NoFreelistSync = !boltfile.UsageOf(c.to).NeedsFreelist()
 	return boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		from := tx.Bucket(metaBucket)
 		return c.put(metaBucket, func(to *summedBucket) error {

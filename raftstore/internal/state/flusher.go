@@ -55,6 +55,8 @@ func (m *Machine) runFlusher() {
 	defer t.Stop()
 	soon := m.flusher.soon // This channel is nil during the pause after a flush.
 	var pauseOver <-chan time.Time
+	flushes := 0 // flushes is the last value of backlog.flushes that this goroutine has seen.
+	skip := 0    // skip is the number of ticks that are still to pass without a flush; see freelist.go.
 	for {
 		ticked := false
 		select {
@@ -68,6 +70,11 @@ func (m *Machine) runFlusher() {
 			continue
 		case <-soon:
 		case <-t.C():
+			if skip > 0 {
+				skip--
+				t.Resume()
+				continue
+			}
 			ticked = true
 		case <-m.flusher.now:
 		}
@@ -81,6 +88,9 @@ func (m *Machine) runFlusher() {
 		m.mu.RLock()
 		idle := !m.backlog.dirty.any && !m.c.hasGarbage
 		restoring := m.c.staged != nil
+		if m.backlog.flushes != flushes {
+			flushes, skip = m.backlog.flushes, m.ticksToSkip()
+		}
 		m.mu.RUnlock()
 		if ticked {
 			t.Next(idle)

@@ -40,7 +40,7 @@ type contents struct {
 // the file yet. It is also true if the file does not exist, in which case err wraps os.ErrNotExist.
 func read(path string) (c contents, empty bool, err error) {
 	l := newLoader()
-	err = boltfile.Check(path, l.visit)
+	_, _, err = boltfile.Measure(path, sessionsBucket, l.visit)
 	l.garbage.nextList = l.tombstones.next
 	duplicate := false
 	for _, b := range l.builders {
@@ -220,8 +220,8 @@ var errMeta = fmt.Errorf("%w: checksum mismatch in the file's metadata", boltfil
 
 var errRecord = fmt.Errorf("%w: a stored item is corrupt", boltfile.ErrDamaged)
 
-// session adds one item (a session or a record) from the state file to the in-memory index. The file is sorted by
-// expiry time, so the expiry heap needs no reordering.
+// session adds one item (a session or a record) from the state file to the in-memory index. The items may come in
+// any order.
 func (l *loader) session(key, value []byte) error {
 	if l.tombstones.has(key) {
 		// The time of the item's death is not stored, so the item is due for deletion at once.

@@ -18,7 +18,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Options configures a Machine. Zero values select the defaults.
+// Options configures a Machine. Zero values select the defaults. A large state file with many free pages is flushed
+// less often than FlushInterval and FlushBytes say; see freelist.go.
 type Options struct {
 	FlushInterval time.Duration // FlushInterval is how long a change may stay only in memory. The default is 300 ms.
 	// FlushBytes is the amount of unflushed data that triggers an early flush. The default is 1 MiB.
@@ -189,6 +190,7 @@ func (m *Machine) Close() error {
 		return nil
 	}
 	failed := m.err
+	m.prepareLastFlush()
 	m.mu.Unlock()
 
 	var err error

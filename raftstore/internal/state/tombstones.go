@@ -59,10 +59,11 @@ func (t *tombstoneChanges) commit(meta *summedBucket) error {
 	return nil
 }
 
-// A tombstoneSet holds the tombstones of a state file, for one scan of the file's items in key order.
+// A tombstoneSet holds the tombstones of a state file, for one scan of the file's items.
 type tombstoneSet struct {
-	keys   []splitItemKey // keys holds the tombstones that the scan has not passed yet.
+	keys   []splitItemKey
 	sorted bool
+	at     int // at is the number of keys up to and including the last key that was looked up.
 	// next is the number that follows the highest number of a list, or 0 if there is no list.
 	next uint64
 }
@@ -106,7 +107,7 @@ func (t *tombstoneSet) addList(key, list []byte) error {
 	return nil
 }
 
-// has reports whether the item with the given key has a tombstone. The keys of successive calls must ascend.
+// has reports whether the item with the given key has a tombstone. It is fastest if the keys ascend.
 func (t *tombstoneSet) has(key []byte) bool {
 	if len(t.keys) == 0 || len(key) != keySize || mutant.IgnoreTombstones {
 		return false
@@ -117,8 +118,14 @@ func (t *tombstoneSet) has(key []byte) bool {
 	}
 	var k splitItemKey
 	k.expiry, k.seq = splitKey(key)
-	for len(t.keys) > 0 && t.keys[0].compare(k) < 0 {
-		t.keys = t.keys[1:]
+	isBefore := t.at > 0 && k.compare(t.keys[t.at-1]) <= 0
+	isAfter := t.at < len(t.keys) && k.compare(t.keys[t.at]) > 0
+	if isBefore || isAfter {
+		t.at, _ = slices.BinarySearchFunc(t.keys, k, splitItemKey.compare)
 	}
-	return len(t.keys) > 0 && t.keys[0] == k
+	found := t.at < len(t.keys) && t.keys[t.at] == k
+	if found {
+		t.at++
+	}
+	return found
 }

@@ -58,8 +58,8 @@ func mmapSize() int {
 // ErrDamaged means that a file is corrupt, truncated or not a bbolt file.
 var ErrDamaged = errors.New("file is damaged or not a bbolt file")
 
-// Options returns the bbolt options used for all files. Every transaction is fsynced. The freelist is not persisted;
-// bbolt rebuilds it when it opens the file.
+// Options returns the bbolt options used for all files. Every transaction is fsynced. The freelist is not stored
+// unless the file's user asks for it; see Usage.NeedsFreelist.
 func Options() *bbolt.Options {
 	return &bbolt.Options{
 		Timeout:         lockTimeout,
@@ -190,13 +190,16 @@ type Visit func(bucket, key, value []byte) error
 // The check is needed because bbolt scans for free pages on its own goroutine when it opens a file, and Guard cannot
 // recover a panic there.
 func Check(path string, visit Visit) error {
-	_, _, err := Measure(path, visit)
+	_, _, err := Measure(path, nil, visit)
 	return err
 }
 
 // Measure is like Check, but also returns the total size of the file's pages and the size of the pages in use, in
 // bytes. The remaining pages are free for reuse.
-func Measure(path string, visit Visit) (size, used int64, err error) {
+//
+// anyOrder, if not nil, names a top-level bucket whose keys may be visited in any order. That saves most disk requests
+// if the file does not fit into the page cache.
+func Measure(path string, anyOrder []byte, visit Visit) (size, used int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, 0, err
@@ -214,7 +217,7 @@ func Measure(path string, visit Visit) (size, used int64, err error) {
 	if fi.Size() < size {
 		return 0, 0, fmt.Errorf("%s: %w: truncated to %d of %d bytes", path, ErrDamaged, fi.Size(), size)
 	}
-	pages, err := checkTree(f, m, visit)
+	pages, err := checkTree(f, m, anyOrder, visit)
 	if err != nil {
 		return 0, 0, fmt.Errorf("%s: %w", path, err)
 	}

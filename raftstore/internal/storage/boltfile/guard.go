@@ -81,12 +81,20 @@ func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
 				return err
 			}
 			defer func() { _ = tx.Rollback() }() // a no-op after a commit
+			if err := VersionOf(tx).checkFreelistHeader(); err != nil {
+				return err
+			}
 			if err := f(tx); err != nil {
 				return err
 			}
 			committing = true
 			return tx.Commit()
 		})
+		if committing && err != nil {
+			if damage := checkFreelist(db); errors.Is(damage, ErrDamaged) {
+				return damage
+			}
+		}
 		if !committing || again || !mayBeGrowthFailure(err) {
 			return err
 		}

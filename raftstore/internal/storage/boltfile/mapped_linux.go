@@ -23,7 +23,10 @@ func unmap(db *bbolt.DB, size int64) {
 
 // willNeed asks the kernel to start reading size bytes of a mapped file, beginning at address.
 func willNeed(address, size uintptr) {
-	_, _, _ = unix.Syscall(unix.SYS_MADVISE, address, size, unix.MADV_WILLNEED)
+	// One call reads no more than the disk's largest request or its read-ahead, and ignores the rest.
+	for at := uintptr(0); at < size; at += requestBytes {
+		_, _, _ = unix.Syscall(unix.SYS_MADVISE, address+at, min(requestBytes, size-at), unix.MADV_WILLNEED)
+	}
 }
 
 // fileOffset returns the file offset that corresponds to an address in a memory-mapped file, or -1 if it cannot be

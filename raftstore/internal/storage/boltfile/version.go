@@ -1,33 +1,63 @@
 package boltfile
 
 import (
+	"bytes"
+	"io"
 	"unsafe"
 
 	"go.etcd.io/bbolt"
 )
 
-// A Version is an open bbolt file as one read transaction sees it. It is valid until that transaction ends. Unlike the
-// transaction, it may be used by another goroutine.
+// A Version is an open bbolt file as one transaction sees it when it begins. It is valid until that transaction commits
+// or ends. Unlike the transaction, it may be used by another goroutine.
 type Version struct {
 	file []byte
 	meta meta
 }
 
-// VersionOf returns the version of the file that the read transaction tx sees.
+// VersionOf returns the version of the file that the transaction tx sees.
 func VersionOf(tx *bbolt.Tx) Version {
 	info := tx.DB().Info()
 	// Data is the address of bbolt's memory mapping, which is outside Go's heap and cannot move during a transaction.
 	file := unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
-	return Version{file, meta{pageSize: uint32(info.PageSize), pages: uint64(len(file) / info.PageSize),
-		root: uint64(tx.Cursor().Bucket().Root()), freelist: noFreelist}}
+	// bbolt reveals a transaction's freelist only in a copy of the file, which begins with the transaction's meta page.
+	var first metaWriter
+	_, _ = tx.WriteTo(&first)
+	return Version{file, first.meta}
 }
 
-// Check is like the function Check, but validates v.
-func (v Version) Check(visit Visit) error {
-	scan := new(ReadAhead).over(uintptr(unsafe.Pointer(&v.file[0])), uintptr(len(v.file)))
-	_, err := walkTree(v.file, v.meta, func(bucket, key, value []byte) error {
-		scan.visit(key, value)
-		return visit(bucket, key, value)
-	})
+// A metaWriter decodes the first write as a meta page, and then fails, so that nothing more is written.
+type metaWriter struct{ meta meta }
+
+func (w *metaWriter) Write(page []byte) (int, error) {
+	w.meta, _ = readMeta(bytes.NewReader(page), 0) // No check accepts the zero value.
+	return 0, io.ErrShortWrite
+}
+
+// Check is like Measure, but validates v.
+func (v Version) Check(anyOrder []byte, visit Visit) error {
+	w := newWalker(v.file, v.meta, anyOrder, visit)
+	if w.anyOrder == nil {
+		scan := new(ReadAhead).over(uintptr(unsafe.Pointer(&v.file[0])), uintptr(len(v.file)))
+		w.visit = func(bucket, key, value []byte) error {
+			scan.visit(key, value)
+			return visit(bucket, key, value)
+		}
+	}
+	_, err := w.run(v.meta)
 	return err
+}
+
+// ForEach calls f for each key of a top-level bucket, in the order that is fastest to read, until f returns an error.
+// tx must be a read transaction, and the bucket must hold no buckets.
+func ForEach(tx *bbolt.Tx, bucket []byte, f func(key, value []byte) error) error {
+	if fitsInCache(tx.Size()) {
+		return new(ReadAhead).Cursor(tx.Bucket(bucket)).ForEach(f)
+	}
+	return VersionOf(tx).Check(bucket, func(in, key, value []byte) error {
+		if !bytes.Equal(in, bucket) {
+			return nil
+		}
+		return f(key, value)
+	})
 }

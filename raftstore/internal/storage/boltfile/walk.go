@@ -41,31 +41,53 @@ type walker struct {
 
 	visit  Visit
 	bucket []byte // bucket is the name of the top-level bucket being traversed.
+
+	// These fields serve files that do not fit into the page cache; see fileorder.go.
+	isCached     bool
+	anyOrder     []byte // anyOrder names the bucket whose leaves may be postponed, or is nil.
+	postponed    leafQueue
+	requestedEnd uint64 // requestedEnd is the page at which the last request for postponed pages ended.
 }
+
+// newWalker returns a walker for a file that is mapped into memory, and whose meta page is m.
+func newWalker(file []byte, m meta, anyOrder []byte, visit Visit) *walker {
+	w := &walker{file: file, pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
+	w.isCached = fitsInCache(int64(len(file)))
+	if !w.isCached {
+		w.anyOrder = anyOrder
+	}
+	return w
+}
+
+func ignoreKey(_, _, _ []byte) error { return nil }
 
 // checkTree validates the B+tree of the bbolt file f, starting at the root named in the meta page m. It returns the
 // number of pages in use. f must be at least as large as the size recorded in m.
-func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
+func checkTree(f *os.File, m meta, anyOrder []byte, visit Visit) (used int64, err error) {
 	if visit == nil {
-		visit = func(_, _, _ []byte) error { return nil }
+		visit = ignoreKey
 	}
 	file, err := unix.Mmap(int(f.Fd()), 0, int(m.pages)*int(m.pageSize), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return 0, fmt.Errorf("cannot map the file into memory: %w", err)
 	}
 	defer func() { _ = unix.Munmap(file) }()
-	populate(file)
-	return walkTree(file, m, visit)
+	w := newWalker(file, m, anyOrder, visit)
+	if w.anyOrder == nil {
+		populate(file)
+	} else {
+		_ = unix.Madvise(file, unix.MADV_RANDOM) // The pages around a branch would be evicted before they are needed.
+	}
+	return w.run(m)
 }
 
-// walkTree is like checkTree, for a file that is mapped into memory.
-func walkTree(file []byte, m meta, visit Visit) (used int64, err error) {
-	w := walker{file: file, pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
+// run validates the tree and the freelist that the meta page m names. It returns the number of pages in use.
+func (w *walker) run(m meta) (used int64, err error) {
 	err = Mapped(func() error {
-		if err := w.freelist(m.freelist); err != nil {
+		if err := w.walk(m.root, nil, nil); err != nil {
 			return err
 		}
-		return w.walk(m.root, nil, nil)
+		return w.freelist(m.freelist)
 	})
 	if err != nil {
 		return 0, err
@@ -83,9 +105,8 @@ func damaged(page uint64, format string, args ...any) error {
 	return fmt.Errorf("%w: page %d %s", ErrDamaged, page, fmt.Sprintf(format, args...))
 }
 
-// claim returns the bytes of page id, including its overflow pages, and marks them as in use. It fails if they are out
-// of range or already in use.
-func (w *walker) claim(id uint64) ([]byte, error) {
+// page returns the bytes of page id, including its overflow pages. It fails if they are out of range.
+func (w *walker) page(id uint64) ([]byte, error) {
 	if id < 2 || id >= w.n {
 		return nil, damaged(id, "is out of range (the file has %d pages)", w.n)
 	}
@@ -97,13 +118,24 @@ func (w *walker) claim(id uint64) ([]byte, error) {
 	if overflow >= w.n-id {
 		return nil, damaged(id, "extends past the end of the file")
 	}
+	return p[:(overflow+1)*w.pageSize], nil
+}
+
+// claim is like page, but also marks the pages as in use. It fails if they are already in use.
+func (w *walker) claim(id uint64) ([]byte, error) {
+	p, err := w.page(id)
+	if err != nil {
+		return nil, err
+	}
+	overflow := uint64(len(p))/w.pageSize - 1
 	for i := id; i <= id+overflow; i++ {
 		if w.seen[i] {
 			return nil, damaged(i, "is used twice")
 		}
 		w.seen[i] = true
 	}
-	return p[:(overflow+1)*w.pageSize], nil
+	w.requestOverflow(id, overflow)
+	return p, nil
 }
 
 // walk validates page id and all pages below it. Keys must ascend and lie in the range [low, high). A nil bound means
@@ -115,6 +147,9 @@ func (w *walker) walk(id uint64, low, high []byte) error {
 	}
 	if flags(p) == branchFlag {
 		return w.branch(id, p, low, high)
+	}
+	if w.mayPostpone() && w.postponed.depth == 0 {
+		w.postponed.depth = w.depth // All leaves of a bucket have the same depth.
 	}
 	return w.leaf(id, p, low, high)
 }
@@ -195,13 +230,20 @@ func (w *walker) branch(id uint64, p, low, high []byte) error {
 	}
 	w.depth++
 	defer func() { w.depth-- }()
+	if w.postpone(p, keys) {
+		return nil
+	}
 	for i := range n {
-		child := binary.NativeEndian.Uint64(p[pageHeader+i*elementSize+8:])
-		if err := w.walk(child, keys[i], keys[i+1]); err != nil {
+		if err := w.walk(childOf(p, i), keys[i], keys[i+1]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// childOf returns the page number in element i of the branch page p.
+func childOf(p []byte, i int) uint64 {
+	return binary.NativeEndian.Uint64(p[pageHeader+i*elementSize+8:])
 }
 
 func (w *walker) leaf(id uint64, p, low, high []byte) error {
@@ -245,13 +287,20 @@ func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 	if err := w.visit(w.bucket, key, nil); err != nil {
 		return err
 	}
-	if w.bucket == nil {
+	isTopLevel := w.bucket == nil
+	if isTopLevel {
 		w.bucket = key
 		defer func() { w.bucket = nil }()
 	}
 	w.depth++
 	defer func() { w.depth-- }()
-	return w.inside(id, value)
+	if err := w.inside(id, value); err != nil {
+		return err
+	}
+	if isTopLevel && w.mayPostpone() {
+		return w.walkPostponed()
+	}
+	return nil
 }
 
 // inside validates the contents of a bbolt bucket. value is the encoded bucket, and id is the number of the leaf page
@@ -268,33 +317,4 @@ func (w *walker) inside(id uint64, value []byte) error {
 		return damaged(id, "has a bucket without a page")
 	}
 	return w.leaf(id, inline, nil, nil)
-}
-
-// freelist validates the freelist page id, if there is one. Files written with this package's Options have none.
-func (w *walker) freelist(id uint64) error {
-	if id == noFreelist {
-		return nil
-	}
-	p, err := w.claim(id)
-	if err != nil {
-		return err
-	}
-	if flags(p) != freelistFlag {
-		return damaged(id, "is not a freelist page")
-	}
-	p = p[pageHeader:]
-	n := uint64(binary.NativeEndian.Uint16(w.file[id*w.pageSize+10:]))
-	if n == 1<<16-1 { // A count that is too large for the page header is stored in the page's first element.
-		n = binary.NativeEndian.Uint64(p)
-		p = p[8:]
-	}
-	if n > uint64(len(p))/8 {
-		return damaged(id, "lists more free pages than fit")
-	}
-	for i := range n {
-		if free := binary.NativeEndian.Uint64(p[8*i:]); free < 2 || free >= w.n {
-			return damaged(id, "lists a free page that is out of range")
-		}
-	}
-	return nil
 }

@@ -89,6 +89,7 @@ func replace(path string) error {
 	to, err := boltfile.OpenChecked(name)
 	if err == nil {
 		to.AllocSize = minFree // bbolt's file growth step; the default is 16 MiB
+		to.NoFreelistSync = !boltfile.UsageOf(from).NeedsFreelist()
 		err = errors.Join(bbolt.Compact(to, from, copyBytes), to.Close())
 	}
 	if err = errors.Join(err, from.Close()); err == nil {

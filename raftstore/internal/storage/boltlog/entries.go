@@ -5,8 +5,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-
-	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // StoreLog stores one entry.
@@ -14,7 +12,7 @@ func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs stores es and fsyncs.
 func (l *Log) StoreLogs(es []*raft.Log) error {
-	return boltfile.Write(l.path, func() error { return l.BoltStore.StoreLogs(es) })
+	return l.write(func() error { return l.BoltStore.StoreLogs(es) })
 }
 
 // trimEntries is how many entries at the front of the log DeleteRange deletes per transaction.
@@ -45,12 +43,12 @@ func (l *Log) DeleteRange(first, last uint64) error {
 }
 
 func (l *Log) deleteAtOnce(first, last uint64) error {
-	return boltfile.Write(l.path, func() error { return l.BoltStore.DeleteRange(first, last) })
+	return l.write(func() error { return l.BoltStore.DeleteRange(first, last) })
 }
 
 // Set stores value under key in the stable store and fsyncs.
 func (l *Log) Set(key, value []byte) error {
-	return boltfile.Write(l.path, func() error { return l.BoltStore.Set(key, value) })
+	return l.write(func() error { return l.BoltStore.Set(key, value) })
 }
 
 // Get returns the stable store value for key, or nil if there is none.

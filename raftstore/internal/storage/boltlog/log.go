@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -40,7 +41,8 @@ type Options struct {
 // boltfile.Mapped, which turns an unreadable block or a damaged page into an error.
 type Log struct {
 	*raftboltdb.BoltStore
-	path string
+	path   string
+	failed atomic.Bool // failed is true once a write has failed.
 }
 
 // Open opens the log at path, or creates it with mode 0600. If the file is damaged (boltfile.ErrDamaged) or is not a
@@ -73,11 +75,33 @@ func (l *Log) open(opts *bbolt.Options) (err error) {
 	return err
 }
 
+// write runs a write transaction; see boltfile.Write.
+func (l *Log) write(transaction func() error) error {
+	err := boltfile.Write(l.path, transaction)
+	if err != nil {
+		l.failed.Store(true)
+	}
+	return err
+}
+
+// Close closes the file. A large file first stores its freelist, so that the next Open reads the file only once.
+// Appends never store the list, because clients wait for them.
+func (l *Log) Close() error {
+	db := databaseOf(l.BoltStore)
+	if db != nil && !l.failed.Load() && boltfile.UsageOf(db).NeedsFreelist() {
+		_ = boltfile.Update(db, l.path, func(*bbolt.Tx) error { // The log is complete without the list.
+			db.NoFreelistSync = false
+			return nil
+		})
+	}
+	return l.BoltStore.Close()
+}
+
 // check verifies that the file at path is an intact Raft log. It returns the total size of the file's pages and the
 // size of the pages in use, in bytes.
 func check(path string, checkValue func(key, value []byte) error) (size, used int64, err error) {
 	buckets := make(map[string]bool)
-	size, used, err = boltfile.Measure(path, func(bucket, key, value []byte) error {
+	size, used, err = boltfile.Measure(path, []byte(logsBucket), func(bucket, key, value []byte) error {
 		switch {
 		case bucket == nil && value == nil:
 			buckets[string(key)] = true
