@@ -109,7 +109,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	s.Watch(s.opts.tls.Watch)
 	s.Watch(func(ctx context.Context) { s.names.Follow(ctx, s.proxy) })
 	s.Watch(daemon.ReleaseIdleMemory)
-	s.Watch(p.HoldBallast)
+	s.Watch(p.AllocateBallast(daemon.ProxyBallast))
 	s.Watch(s.sampler.Run)
 	s.Watch(s.clients.WatchSymptoms)
 	if s.tickets != nil {

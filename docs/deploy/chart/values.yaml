@@ -67,6 +67,9 @@ backup:
     size: 10Gi
     className: ""
 
+# How long a node may take to open its files before Kubernetes restarts it. Raise it if the files exceed the memory.
+startTimeoutSeconds: 600
+
 # How long a pod that was deleted keeps running while the cluster needs it for the quorum.
 stopTimeoutSeconds: 86400
 

@@ -72,24 +72,44 @@ func (p *Process) Buffers() int {
 	return int(min(maxBytes, p.Memory/8))
 }
 
-// HoldBallast makes the garbage collector run less often, until ctx is canceled. It keeps an unused allocation alive (a
-// heap ballast), which lets as many more bytes of garbage accumulate between two collections. The ballast has 8 MiB,
-// and at most 1/32 of the memory limit. There is no ballast if GOGC is set.
-//
-// It is for a process whose live heap is so small that it would collect after every few hundred requests. With the
-// ballast, dc_client uses a tenth less CPU time per request. A higher GOGC gives that gain too, but would also multiply
-// the memory of a heap that has suddenly grown.
-func (p *Process) HoldBallast(ctx context.Context) {
-	if os.Getenv("GOGC") != "" {
-		return
+// A Ballast is the largest size of a heap ballast, in bytes. A heap ballast is an unused allocation, which lets as many
+// more bytes of garbage accumulate between two collections. It is for a process whose live heap is so small that it
+// would collect after every few hundred requests. A higher GOGC helps as well, but would also multiply the memory
+// of a heap that has suddenly grown.
+type Ballast int64
+
+const (
+	// ProxyBallast saves dc_client a tenth of its CPU time per request.
+	ProxyBallast Ballast = 8 << 20
+	// NodeBallast is larger, because a write leaves more garbage in a node. With few keys, it saves dc_server a fifth
+	// to a half of its CPU time per pipelined write.
+	NodeBallast Ballast = 32 << 20
+)
+
+// Size returns the size of the ballast under a memory limit, of which it takes at most 1/32. A limit of 0 means none.
+// There is no ballast if GOGC is set.
+func (b Ballast) Size(limit int64) int64 {
+	switch {
+	case os.Getenv("GOGC") != "":
+		return 0
+	case limit > 0:
+		return min(int64(b), limit/32)
 	}
-	size := int64(8 << 20)
-	if p.Memory > 0 {
-		size = min(size, p.Memory/32)
+	return int64(b)
+}
+
+// AllocateBallast allocates a heap ballast, and returns a function that keeps it alive until its context is canceled.
+// Call it early: the runtime clears memory that has been used before, which makes that memory resident.
+func (p *Process) AllocateBallast(b Ballast) (hold func(context.Context)) {
+	const pieceBytes = 1 << 20 // One large allocation would be cleared entirely if any part had been used before.
+	var pieces [][]byte
+	for left := b.Size(p.Memory); left > 0; left -= pieceBytes {
+		pieces = append(pieces, make([]byte, min(left, pieceBytes)))
 	}
-	ballast := make([]byte, size)
-	<-ctx.Done()
-	runtime.KeepAlive(ballast)
+	return func(ctx context.Context) {
+		<-ctx.Done()
+		runtime.KeepAlive(pieces)
+	}
 }
 
 const (

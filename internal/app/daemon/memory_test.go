@@ -55,14 +55,18 @@ func TestBallast(t *testing.T) {
 		return float64(sample[0].Value.Uint64()) / (1 << 20)
 	}
 	for _, c := range []struct {
+		ballast Ballast
 		gogc    string
 		memory  int64
 		wantMiB float64
-	}{{"", 0, 8}, {"", 1 << 30, 8}, {"", minMemory, 2}, {"100", 0, 0}} {
+	}{
+		{ProxyBallast, "", 0, 8}, {ProxyBallast, "", 1 << 30, 8}, {ProxyBallast, "", minMemory, 2},
+		{NodeBallast, "", 0, 32}, {NodeBallast, "", 256 << 20, 8}, {NodeBallast, "100", 0, 0},
+	} {
 		t.Setenv("GOGC", c.gogc)
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			go (&Process{Memory: c.memory}).HoldBallast(ctx)
+			go (&Process{Memory: c.memory}).AllocateBallast(c.ballast)(ctx)
 			synctest.Wait()
 			held := liveMiB()
 			cancel()

@@ -113,12 +113,12 @@ spec:
             preStop:
               exec:
                 command: [/usr/bin/dc_admin, check, -can-stop, -terminating, -timeout, {{ int .Values.stopTimeoutSeconds }}s]
-          # Allow 10 minutes for startup, because a node with millions of sessions is slow to open its state file.
+          # A node with millions of sessions is slow to open its files. It gets periodSeconds times failureThreshold.
           startupProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 300
+            failureThreshold: {{ div (add1 (.Values.startTimeoutSeconds | default 600)) 2 }}
             terminationGracePeriodSeconds: 30
           livenessProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}
