@@ -15,6 +15,8 @@
 // Two controls show that these checks can fail: in one the file system ignores fsync, and in the other it sends no
 // flushes to the disk. The test does not model a disk that tears a block of 4 KiB, or that lies about a flush.
 //
-// The test needs neither root nor hardware virtualization. It needs Debian's packages qemu-system-x86, busybox,
+// "make disk-requests" uses the same guest to count the read requests of a node with little memory.
+//
+// The tests need neither root nor hardware virtualization. They need Debian's packages qemu-system-x86, busybox,
 // e2fsprogs and linux-image-cloud-amd64. The kernel's package may be unpacked with "dpkg -x" instead of installed.
 package powercut

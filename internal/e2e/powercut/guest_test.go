@@ -65,8 +65,9 @@ type guest struct {
 // guestRedisPort is the Redis port of the first node in the guest. The other nodes have the next ports.
 const guestRedisPort = 6380
 
-// boot starts a guest whose disk is the file image. QEMU logs the disk's writes to the file writeLog.
-func (s system) boot(t *testing.T, image, writeLog string) *guest {
+// boot starts a guest whose disk is the file image. QEMU logs the disk's writes to the file writeLog, and also gets
+// the given flags.
+func (s system) boot(t *testing.T, image, writeLog string, flags ...string) *guest {
 	addresses, err := procs.FreeAddresses(1 + len(nodes))
 	testutil.OK(t, err)
 	g := &guest{t: t, shell: addresses[0], redis: addresses[1:]}
@@ -82,12 +83,12 @@ func (s system) boot(t *testing.T, image, writeLog string) *guest {
 	disk, err := json.Marshal(options{"driver": "blklogwrites", "node-name": "disk", "log-sector-size": sectorBytes,
 		"file": options{"driver": "raw", "file": file(image)}, "log": file(writeLog)})
 	testutil.OK(t, err)
-	// With -icount, the guest's clock counts instructions, so that a slow host does not trigger the nodes' timeouts.
-	g.Process = procs.Process{Name: "the guest", Command: []string{qemu, "-accel", "tcg", "-icount", "shift=0",
+	g.Process = procs.Process{Name: "the guest", Command: []string{qemu, "-accel", "tcg",
 		"-cpu", "qemu64,+rdrand", "-m", "768", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "stdio",
 		"-kernel", s.kernel, "-initrd", s.initramfs,
 		"-append", "console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests tsc=reliable clocksource=tsc",
 		"-blockdev", string(disk), "-device", "virtio-blk-pci,drive=disk", "-nic", network}}
+	g.Command = append(g.Command, flags...)
 	g.KillOnCleanup(t)
 	testutil.OK(t, g.Start())
 	g.await("its boot", func() bool { return strings.Contains(g.Log(), bootedMessage) })
@@ -152,7 +153,8 @@ func admin(node string) string {
 
 func (g *guest) status(node string) (s raftstore.Status) {
 	g.t.Helper()
-	testutil.OK(g.t, json.Unmarshal([]byte(g.sh("%s -json status", admin(node))), &s))
+	out := g.sh("%s -json status 2>>/tmp/status.log", admin(node)) // Keep warnings out of the JSON.
+	testutil.OK(g.t, json.Unmarshal([]byte(out), &s))
 	return s
 }
 

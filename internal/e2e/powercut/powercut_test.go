@@ -25,6 +25,7 @@ type scenario struct {
 	name       string
 	raftLog    string
 	sealed     bool
+	large      bool   // large is true if the state files are large enough to store their freelists.
 	mount      string // mount is the script that makes the disk's directory /data available as /data.
 	activities []string
 	// control is true if the file system breaks its promises, so that the checks must find a fault.
@@ -51,6 +52,8 @@ var (
 			activities: plainActivities},
 		{name: "seal", raftLog: "bolt", sealed: true, mount: "mount -t ext4" + mountData, survival: anySurvival,
 			activities: []string{"first-start", "writes", "compact", "restore", "add-ring", "drop-ring"}},
+		{name: "freelist", raftLog: "bolt", large: true, mount: "mount -t ext4" + mountData, survival: anySurvival,
+			activities: []string{"writes", "compact", "restore", "snapshot", "replace"}},
 		// This control loses only the guest's page cache, and the next control only the disk's cache.
 		{name: "no-fsync", raftLog: "bolt", mount: mountVolatile, survival: []float64{1},
 			activities: []string{"writes"}, control: true},

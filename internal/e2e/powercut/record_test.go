@@ -48,6 +48,9 @@ func (r *recording) flags(dir, node, redis string) []string {
 	if r.sealed {
 		flags = append(flags, "-seal", filepath.Join(dir, node+".key"))
 	}
+	if r.large {
+		flags = append(flags, "-memory-limit", "64MiB")
+	}
 	return flags
 }
 
@@ -76,7 +79,9 @@ func record(t *testing.T, sys system, s scenario, random *rand.Rand) *recording 
 	})
 	format(t, rec.empty)
 	run(t, "cp", rec.empty, filepath.Join(dir, "disk"))
-	r := &recorder{guest: sys.boot(t, filepath.Join(dir, "disk"), rec.writeLog), recording: rec, random: random}
+	// With -icount, the guest's clock counts instructions, so that a slow host does not trigger the nodes' timeouts.
+	g := sys.boot(t, filepath.Join(dir, "disk"), rec.writeLog, "-icount", "shift=0")
+	r := &recorder{guest: g, recording: rec, random: random}
 	defer r.Kill()
 	defer func() {
 		if t.Failed() {
@@ -91,12 +96,29 @@ func record(t *testing.T, sys system, s scenario, random *rand.Rand) *recording 
 	for batch := range 10 {
 		r.set(r.randomValues(keys(fmt.Sprint("bulk", batch, "-"), 100), 1000))
 	}
+	if s.large {
+		r.enlarge()
+	}
 	for _, name := range s.activities {
 		if name != "first-start" {
 			r.perform(name)
 		}
 	}
 	return rec
+}
+
+// enlarge stores more than a quarter of the nodes' memory limit, and checks that their state files store freelists.
+func (r *recorder) enlarge() {
+	for batch := range 36 {
+		r.set(r.randomValues(keys(fmt.Sprint("large", batch, "-"), 32), 16000))
+	}
+	for _, node := range nodes {
+		r.poll("a stored freelist", func() bool {
+			r.setGroup()
+			// These bytes of a meta page hold the page number of the freelist, or ones if there is no list.
+			return !strings.Contains(r.sh("od -An -tx4 -j48 -N8 /data/%s/state.db", node), "ffffffff")
+		})
+	}
 }
 
 // perform runs an activity, and notes its span if the scenario asks for the activity.
