@@ -269,13 +269,23 @@ groups:
           summary: "{{ $labels.instance }} is receiving malformed traffic"
           description: "A client is not speaking the distcache protocol. The log shows its address, and dc_snoop shows what it sends."
       - alert: DistcacheCertificateExpires
-        # The last quarter of the certificate's lifetime, and at most 14 days.
-        expr: distcache_certificate_days_left < 14 unless distcache_certificate_days_left >= distcache_certificate_lifetime_days / 4
+        # The last quarter of the certificate's lifetime, and at most 14 days. If the CA expires first, the next alert fires instead.
+        expr: |
+          distcache_certificate_days_left < 14
+            unless distcache_certificate_days_left >= distcache_certificate_lifetime_days / 4
+            unless distcache_certificate_days_left > ignoring (ca) (distcache_certificate_ca_days_left - 0.001)
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} is valid for {{ $value | humanize }} more days"
           description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed."
+      - alert: DistcacheCAExpires
+        expr: distcache_certificate_ca_days_left < 14 unless distcache_certificate_ca_days_left >= distcache_certificate_ca_lifetime_days / 4
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The CA {{ $labels.ca }} of {{ $labels.instance }} is valid for {{ $value | humanize }} more days"
+          description: "Its certificates expire with it, and new TLS connections then fail. Renew or replace the CA on every machine, as certificates.md describes."
 
   - name: distcache-proxy
     rules:

@@ -170,6 +170,10 @@ tests:
       - {series: 'distcache_certificate_days_left{job="distcache", instance="n1"}', values: '13.5x300'}
       - {series: 'distcache_certificate_days_left{job="distcache", instance="n2"}', values: '5x300'}
       - {series: 'distcache_certificate_lifetime_days{job="distcache", instance="n2"}', values: '6x300'}
+      - {series: 'distcache_certificate_ca_days_left{job="distcache", instance="n1", ca="root"}', values: '900x300'}
+      - {series: 'distcache_certificate_days_left{job="distcache", instance="n3"}', values: '3x300'}
+      - {series: 'distcache_certificate_ca_days_left{job="distcache", instance="n3", ca="web"}', values: '3x300'}
+      - {series: 'distcache_certificate_ca_lifetime_days{job="distcache", instance="n3", ca="web"}', values: '90x300'}
     alert_rule_test:
       - eval_time: 10m
         alertname: DistcacheRequestsFail
@@ -186,6 +190,13 @@ tests:
             exp_annotations:
               summary: "The certificate of n1 is valid for 13.5 more days"
               description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed."
+      - eval_time: 70m
+        alertname: DistcacheCAExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: distcache, instance: n3, ca: web}
+            exp_annotations:
+              summary: "The CA web of n3 is valid for 3 more days"
+              description: "Its certificates expire with it, and new TLS connections then fail. Renew or replace the CA on every machine, as certificates.md describes."
 
   - name: a stale node forms a second cluster, and another node never catches up
     interval: 15s

@@ -26,7 +26,9 @@ problem and exits with status 1. It detects:
   an upgrade that has been unfinished for an hour
   a member that is unreachable, does not vote or is not ready
   a member that runs a different version than this node
-  a disk that is nearly full or slow
+  a disk that is nearly full, slow or out of inodes
+  data files that were deleted or hidden while in use
+  a slow backup or snapshot transfer that was aborted for lack of disk space
   a certificate that is about to expire, or a new one that was refused
   a seal key that cannot decrypt the data, or differs between the nodes
   a peer port without TLS
@@ -47,7 +49,8 @@ With -alive or -ready it checks only this process, for container health checks.
 
 With -can-stop it waits up to -timeout until this node can stop without costing the quorum. Run it
 before you restart a node. It succeeds if the other voters that are ready form a quorum, if this
-node does not vote, or if the cluster has had no quorum for five seconds.
+node does not vote, or if the cluster has had no quorum for five seconds. It fails if this node's
+data files are missing.
 
 Add -terminating if the node will be stopped in any case, as in a Kubernetes preStop hook. The node
 then tells the other members so until it restarts. Terminating nodes stop in turn, or together if

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/distcache/distcache/internal/app/daemon"
 	"github.com/distcache/distcache/internal/base/bytesize"
 )
 
@@ -17,7 +18,7 @@ const (
 // describeLowMemory returns a warning if limit bytes of memory are too few for -sessions, or for the stored keys.
 // Otherwise it returns "". A limit of 0 means none.
 func (o *options) describeLowMemory(limit int64, stored int) string {
-	fit := uint64(max(0, limit-memoryForCaches)) / memoryPerKey
+	fit := uint64(max(0, limit-memoryForCaches-daemon.NodeBallast.Size(limit))) / memoryPerKey
 	var excess string
 	switch {
 	case limit == 0:

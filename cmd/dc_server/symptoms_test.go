@@ -228,8 +228,8 @@ func TestClientCertificatesCauseWarnings(t *testing.T) {
 }
 
 func TestCheckWarnsOfLowMemory(t *testing.T) {
-	t.Parallel()
-	for sessions, wantWarning := range map[string]bool{"1000000": true, "83887": true, "83886": false, "0": false} {
+	t.Setenv("GOGC", "") // With GOGC, there is no ballast.
+	for sessions, wantWarning := range map[string]bool{"1000000": true, "73401": true, "73400": false, "0": false} {
 		var stderr strings.Builder
 		args := []string{"-check", "-memory", "-listen", "IP:127.0.0.1:0", "-memory-limit", "64MiB", "-sessions",
 			sessions}
@@ -241,7 +241,7 @@ func TestCheckWarnsOfLowMemory(t *testing.T) {
 	for _, inMemory := range []bool{false, true} {
 		o := defaults()
 		o.memory = inMemory
-		if got := o.describeLowMemory(64<<20, 0); strings.Contains(got, "holds about 83886 keys") == inMemory {
+		if got := o.describeLowMemory(64<<20, 0); strings.Contains(got, "holds about 73400 keys") == inMemory {
 			t.Errorf("with -memory=%t, the advice is %q", inMemory, got)
 		}
 	}

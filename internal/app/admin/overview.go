@@ -45,7 +45,8 @@ const (
 // kindsByUrgency orders the kinds of problem: first outages, then what clients suffer, then causes of slowness, then
 // problems that are not urgent.
 var kindsByUrgency = slices.Concat(
-	[]string{kindDiverged, NoLeader, kindDamaged, kindUnreachable, NotReady, kindNotServing, kindSeal, kindFailures},
+	[]string{kindDiverged, NoLeader, kindFilesLost, kindDamaged, kindUnreachable, NotReady, kindNotServing, kindSeal,
+		kindFailures},
 	symptom.Kinds,
 	[]string{kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, Eviction,
 		kindClock, kindCertificate, kindLevel, kindVersion, kindInsecure})

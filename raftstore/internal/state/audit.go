@@ -168,7 +168,7 @@ func (m *Machine) startAudit() {
 		a.total.Add(uint64(s.index.len()))
 	}
 	a.index = m.c.applied
-	_, a.stream, a.err = m.openStream(func(_ context.Context, tx *bbolt.Tx, w io.Writer) error {
+	_, a.stream, a.err = m.openStream(forVerification, func(_ context.Context, tx *bbolt.Tx, w io.Writer) error {
 		if err := v.digest(tx, w); err != nil {
 			return fmt.Errorf("state file %s: %w", m.path, err)
 		}

@@ -77,7 +77,7 @@ func (d *damageReport) swap(old, next *error) {
 // an error that wraps boltfile.ErrDamaged if the file fails the check. It keeps the number of keys checked so far in
 // done, and uses at most half of one CPU.
 func (m *Machine) VerifyFile(ctx context.Context, done *atomic.Uint64) error {
-	_, reports, err := m.flushAndStream(false, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+	_, reports, err := m.flushAndStream(forVerification, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
 		return m.checkFile(ctx, boltfile.VersionOf(tx), w)
 	})
 	if err != nil {

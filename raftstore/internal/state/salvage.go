@@ -42,7 +42,7 @@ func (m *Machine) Salvage(now uint64, ahead int64, h backup.Header, lost *atomic
 	for _, in := range m.c.spaces.keyed {
 		s.list(in, now)
 	}
-	_, r, err := m.openStreamFor(forBackup, func(_ context.Context, tx *bbolt.Tx, w io.Writer) error {
+	_, r, err := m.openStream(forBackup, func(_ context.Context, tx *bbolt.Tx, w io.Writer) error {
 		return s.write(tx.Bucket(sessionsBucket), w, h)
 	})
 	return r, err

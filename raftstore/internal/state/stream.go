@@ -14,9 +14,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// stream is like flushAndStreamFor, but checks the state file while the function write runs.
+// stream is like flushAndStream, but checks the state file while the function write runs.
 func (m *Machine) stream(p purpose, write export) (size int64, r io.ReadCloser, err error) {
-	return m.flushAndStreamFor(p, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+	return m.flushAndStream(p, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
 		return m.runExport(ctx, tx, w, write)
 	})
 }
@@ -24,21 +24,11 @@ func (m *Machine) stream(p purpose, write export) (size int64, r io.ReadCloser, 
 // A streamFunc reads the state file in the transaction tx, and writes the bytes of a stream to w.
 type streamFunc func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error
 
-// flushAndStream is flushAndStreamFor a verification.
-func (m *Machine) flushAndStream(_ bool, write streamFunc) (size int64, r io.ReadCloser, err error) {
-	return m.flushAndStreamFor(forVerification, write)
-}
-
-// openStream is openStreamFor a verification.
-func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err error) {
-	return m.openStreamFor(forVerification, write)
-}
-
-// flushAndStreamFor flushes the state and then calls the function write in one read transaction. It returns the state
+// flushAndStream flushes the state and then calls the function write in one read transaction. It returns the state
 // file's size and a reader for that function's output.
 //
 // A full disk can prevent the flush. That is an error for a backup. For other purposes, write reads the outdated file.
-func (m *Machine) flushAndStreamFor(p purpose, write streamFunc) (size int64, r io.ReadCloser, err error) {
+func (m *Machine) flushAndStream(p purpose, write streamFunc) (size int64, r io.ReadCloser, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err = m.flushUnlessFull()
@@ -46,12 +36,12 @@ func (m *Machine) flushAndStreamFor(p purpose, write streamFunc) (size int64, r 
 	if err != nil && !acceptsOutdated {
 		return 0, nil, err
 	}
-	return m.openStreamFor(p, write)
+	return m.openStream(p, write)
 }
 
-// openStreamFor runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
+// openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
 // write's output. Closing the reader cancels write's context. The caller must hold m.mu.
-func (m *Machine) openStreamFor(p purpose, write streamFunc) (size int64, r io.ReadCloser, err error) {
+func (m *Machine) openStream(p purpose, write streamFunc) (size int64, r io.ReadCloser, err error) {
 	if m.streams.replacing {
 		return 0, nil, errors.New("a snapshot is being installed")
 	}
