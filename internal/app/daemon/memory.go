@@ -82,8 +82,8 @@ const (
 	// ProxyBallast saves dc_client a tenth of its CPU time per request.
 	ProxyBallast Ballast = 8 << 20
 	// NodeBallast is larger, because a write leaves more garbage in a node. With few keys, it saves dc_server a fifth
-	// to a half of its CPU time per pipelined write.
-	NodeBallast Ballast = 32 << 20
+	// to a half of its CPU time per pipelined write, and takes up to 35 MiB of memory.
+	NodeBallast Ballast = 24 << 20
 )
 
 // Size returns the size of the ballast under a memory limit, of which it takes at most 1/32. A limit of 0 means none.

@@ -61,7 +61,7 @@ func TestBallast(t *testing.T) {
 		wantMiB float64
 	}{
 		{ProxyBallast, "", 0, 8}, {ProxyBallast, "", 1 << 30, 8}, {ProxyBallast, "", minMemory, 2},
-		{NodeBallast, "", 0, 32}, {NodeBallast, "", 256 << 20, 8}, {NodeBallast, "100", 0, 0},
+		{NodeBallast, "", 0, 24}, {NodeBallast, "", 256 << 20, 8}, {NodeBallast, "100", 0, 0},
 	} {
 		t.Setenv("GOGC", c.gogc)
 		synctest.Test(t, func(t *testing.T) {
