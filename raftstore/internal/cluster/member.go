@@ -127,7 +127,7 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 		m.Tasks.Go(bootstrapper{m}.watch)
 		return false, nil
 	case len(servers) > 0:
-		m.Tasks.Go(m.Raft.ElectAfterRestart)
+		m.Tasks.Go(m.Raft.ElectSoon) // All nodes may have restarted.
 		return false, nil
 	}
 	join := id.Join

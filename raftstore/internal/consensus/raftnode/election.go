@@ -303,9 +303,9 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	n.campaign(ctx, lost.ID)
 }
 
-// ElectAfterRestart starts elections until there is a leader, or until Raft's own timer takes over. If all nodes have
-// restarted, that saves one or two heartbeat timeouts. If the cluster has a leader, the voters refuse their pre-votes.
-func (n *Node) ElectAfterRestart() {
+// ElectSoon starts elections until there is a leader, or until Raft's own timer takes over after two heartbeat
+// timeouts. If the cluster has a leader, the voters refuse their pre-votes.
+func (n *Node) ElectSoon() {
 	ctx, cancel := context.WithTimeout(n.ctx, 2*n.opts.Heartbeat)
 	defer cancel()
 	n.campaign(ctx, "")
