@@ -109,7 +109,7 @@ spec:
             preStop:
               exec:
                 command: [/usr/bin/dc_admin, check, -can-stop, -terminating, -timeout, 86400s]
-          # Allow 10 minutes for startup, because a node with millions of sessions is slow to open its state file.
+          # A node with millions of sessions is slow to open its files. It gets periodSeconds times failureThreshold.
           startupProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}
             periodSeconds: 2

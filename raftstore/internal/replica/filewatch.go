@@ -13,6 +13,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
@@ -71,7 +72,7 @@ func (f *watchedFile) currentHandle() any {
 func (r *Replica) watchFiles() {
 	r.watched.files = []watchedFile{
 		{name: datadir.StateFile, handle: r.State.FileHandle},
-		{name: r.settings.RaftLog.MainFile(), handle: r.Log.FileHandle},
+		{name: raftlog.MainFile(r.settings.RaftLog), handle: r.Log.FileHandle},
 		{name: datadir.IdentityFile},
 		{name: datadir.SnapshotDir},
 		{name: filepath.Join(datadir.SnapshotDir, snapstore.MetaFile)},

@@ -7,7 +7,7 @@ import (
 )
 
 // MainFile returns the path, within the data directory, of a file that stays open for as long as the log does.
-func (k Kind) MainFile() string {
+func MainFile(k Kind) string {
 	if k == WAL {
 		return filepath.Join(k.File(), metadb.FileName)
 	}
