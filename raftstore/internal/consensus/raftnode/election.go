@@ -258,7 +258,7 @@ func (n *Node) watchLeader() {
 			sleep(ctx, changed, 0)
 			continue
 		}
-		ended, err := n.opts.Connect(ctx, leader)
+		ended, err := n.connectUnless(changed, leader)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			n.replaceLeader(ctx, leader)
@@ -280,6 +280,18 @@ func (n *Node) watchLeader() {
 			}
 		}
 	}
+}
+
+// connectUnless calls Options.Connect, and gives up when changed is closed. A dial to a dead machine takes longer than
+// an election.
+func (n *Node) connectUnless(changed <-chan struct{}, p peernet.Peer) (ended <-chan struct{}, err error) {
+	ctx, cancel := context.WithCancel(n.ctx)
+	defer cancel()
+	go func() {
+		sleep(ctx, changed, 0)
+		cancel()
+	}()
+	return n.opts.Connect(ctx, p)
 }
 
 // sleep blocks until changed is ready, ctx is done, or d has elapsed. If d is 0, there is no timeout.

@@ -37,14 +37,20 @@ func (c *stallingCluster) stallOf(address string) *atomic.Int64 {
 	return until.(*atomic.Int64)
 }
 
-// stallingTargets is a Network that sends nothing to a node during that node's stall.
+// stallingTargets is a Network that neither connects nor sends to a node during that node's stall.
 type stallingTargets struct {
 	raftstore.Network
 	cluster *stallingCluster
 }
 
 func (n stallingTargets) Dial(ctx context.Context, address string) (net.Conn, error) {
-	return stallingNetwork{n.Network, n.cluster.stallOf(address)}.Dial(ctx, address)
+	until := n.cluster.stallOf(address)
+	select {
+	case <-time.After(time.Until(time.Unix(0, until.Load()))):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	return stallingNetwork{n.Network, until}.Dial(ctx, address)
 }
 
 // stall holds up the requests from and to n for the duration d. It returns how long a write through another node takes.
@@ -73,6 +79,29 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestFollowerStopsDialingTheOldLeader checks that a dial to a silent leader does not hold up a follower's requests
+// after the election.
+func TestFollowerStopsDialingTheOldLeader(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startStallingCluster(t, 3)
+		leader := c.Leader()
+		time.AfterFunc(time.Millisecond, func() { // Break the connections once the stall has begun.
+			leader.Isolate()
+			leader.Heal()
+		})
+		c.stallOf(leader.Config.Peer).Store(time.Now().Add(2 * time.Second).UnixNano())
+		began := time.Now()
+		var writes sync.WaitGroup
+		for i, n := range c.Others(leader) {
+			writes.Go(func() { rafttest.Add(t, n.Store, i) })
+		}
+		writes.Wait()
+		if took := time.Since(began); took > 900*time.Millisecond {
+			t.Errorf("the failover took %v", took)
+		}
+	})
 }
 
 // TestLeaderReturnsAfterItsLease checks stalls that end just after the leader has stepped down. Its delayed heartbeats
