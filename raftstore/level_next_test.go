@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 )
 
 // waitForLevel waits until all running nodes report the cluster format level want.
@@ -51,7 +52,7 @@ func testLevelRises(t *testing.T) {
 	n2.Config.HoldLevel = false
 	n2.Start()
 	waitForLevel(t, c, level.Newest)
-	add(t, c.Leader().Store, 1)
+	rafttest.Add(t, c.Leader().Store, 1)
 	all := c.Running()
 	c.Stop(all...)
 	// Each node must record the new format level in node.json, so that older versions refuse to start.
