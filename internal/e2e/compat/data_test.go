@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/releases"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
@@ -17,7 +18,8 @@ import (
 
 const contentsFile = "contents.json"
 
-// forEachArchive calls f in a parallel subtest for each recorded archive whose name starts with prefix.
+// forEachArchive calls f in a parallel subtest for each recorded archive whose name starts with prefix. The quick
+// tests cover only the first and the last release, so that they do not get slower with each release.
 func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive string)) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", prefix+"*.tar.bz2"))
@@ -28,6 +30,10 @@ func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive st
 	for _, archive := range list {
 		name, _ := filepath.Rel("testdata", archive)
 		t.Run(strings.TrimSuffix(name, ".tar.bz2"), func(t *testing.T) {
+			commit := filepath.Dir(name)
+			if commit != first && commit != releases.Last().Commit {
+				testutil.Large(t)
+			}
 			t.Parallel()
 			f(t, archive)
 		})
