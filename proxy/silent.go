@@ -39,8 +39,8 @@ func (p *Proxy) bypassIfReplaceable(l *link, pinged time.Time) {
 func (p *Proxy) isReplaceable(l *link, pinged time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	heard := l.conn.LastHeard()
-	if p.home.group == independent || !p.isAtHome(l.u) || heard.After(pinged) {
+	lastContact := l.conn.LastHeard()
+	if p.home.group == independent || !p.isAtHome(l.u) || lastContact.After(pinged) {
 		return false
 	}
 	isPingOverdue := time.Since(pinged) >= p.timing.pingTimeout && l.bytesInFlight() < minUploadBytes
@@ -48,7 +48,7 @@ func (p *Proxy) isReplaceable(l *link, pinged time.Time) bool {
 		if other == l.u || other.state != Ready {
 			return false
 		}
-		if other.reportedAt.After(heard) && other.link.namesSuccessorOf(l) {
+		if other.reportedAt.After(lastContact) && other.link.namesSuccessorOf(l) {
 			return true
 		}
 		return isPingOverdue && !other.healthyAt.Before(l.u.suspectSince)

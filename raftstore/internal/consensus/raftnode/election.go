@@ -48,9 +48,9 @@ const (
 // leaderHealth tracks whether the leader is gone, and this node's recent campaigns and votes. It keeps candidates
 // from competing with each other.
 type leaderHealth struct {
-	mu    sync.Mutex
-	gone  serverid.ID // gone is the leader that has died or fallen silent, or "".
-	heard time.Time   // heard is when a leader's request last arrived.
+	mu          sync.Mutex
+	gone        serverid.ID // gone is the leader that has died or fallen silent, or "".
+	lastContact time.Time   // lastContact is when a leader's request last arrived.
 	// skip wakes the goroutine that is waiting to start an election, so that it starts at once. Normally each voter
 	// waits for a different time, to avoid a split vote. The channel is buffered, so that an early signal is not lost.
 	skip        chan struct{}
@@ -73,7 +73,7 @@ func (h *leaderHealth) markDead(id serverid.ID) {
 func (h *leaderHealth) markAlive(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.heard = time.Now()
+	h.lastContact = time.Now()
 	if h.gone == id {
 		h.gone = ""
 	}
@@ -83,7 +83,7 @@ func (h *leaderHealth) markAlive(id serverid.ID) {
 func (h *leaderHealth) silence() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return time.Since(h.heard)
+	return time.Since(h.lastContact)
 }
 
 // isGone reports whether the leader id has died or fallen silent.

@@ -146,7 +146,7 @@ func TestRestartedNodesElectAtOnce(t *testing.T) {
 		if took := time.Since(began); took >= leader.Config.Heartbeat {
 			t.Errorf("the election took %v", took)
 		}
-		c.Agree() // Two voters that have both not heard from the leader would be a majority.
+		c.Agree() // Two voters that do not know the leader yet would be a majority.
 		term := leader.Status().Term
 		for _, follower := range c.Others(leader) {
 			follower.Restart()
