@@ -169,6 +169,7 @@ func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteR
 	if isUpToDate {
 		n.health.mayVote(from, time.Now(), n.opts.Heartbeat)
 	}
+	n.votesInFlight.Add(1)
 	go n.vote(rpc, from, req) // The goroutine exits when the request completes or the transport closes.
 	return false
 }
@@ -178,6 +179,7 @@ func (n *Node) vote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest
 	a := n.peers.CallLocal(raft.RPC{Command: req})
 	resp, ok := a.Response.(*raft.RequestVoteResponse)
 	n.health.voted(from, ok && a.Error == nil && resp.Granted, time.Now())
+	n.votesInFlight.Add(-1)
 	n.noteElection(n.Term())
 	rpc.Respond(a.Response, a.Error)
 }

@@ -312,20 +312,20 @@ func sleep(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 // replaceLeader starts elections repeatedly until there is a new leader, or the lost leader turns out to be alive.
 func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	n.health.markDead(lost.ID)
-	n.campaign(ctx, lost.ID)
+	n.campaign(ctx, lost.ID, func() bool { return true })
 }
 
-// ElectSoon starts elections until there is a leader, or until Raft's own timer takes over after two heartbeat
-// timeouts. If the cluster has a leader, the voters refuse their pre-votes.
+// ElectSoon starts elections until there is a leader. If the cluster has one already, the voters refuse their
+// pre-votes. ElectSoon leaves the rest to Raft's own timer after two heartbeat timeouts, or once the term has risen: on
+// slow disks, another election could depose that term's winner.
 func (n *Node) ElectSoon() {
-	ctx, cancel := context.WithTimeout(n.ctx, 2*n.opts.Heartbeat)
-	defer cancel()
-	n.campaign(ctx, "")
+	term, deadline := n.Term(), time.Now().Add(2*n.opts.Heartbeat)
+	n.campaign(n.ctx, "", func() bool { return n.Term() == term && time.Now().Before(deadline) })
 }
 
-// campaign starts elections repeatedly until there is a live leader, or ctx is done. The voters other than the former
-// leader gone stagger their attempts in the order of their IDs, so that they do not split the vote.
-func (n *Node) campaign(ctx context.Context, gone serverid.ID) {
+// campaign starts elections repeatedly until there is a live leader, ctx is done, or isNeeded returns false. The voters
+// other than the former leader gone stagger their attempts in the order of their IDs, to avoid a split vote.
+func (n *Node) campaign(ctx context.Context, gone serverid.ID, isNeeded func() bool) {
 	var voters []serverid.ID
 	for _, m := range n.Members() {
 		if m.Voter && m.ID != gone {
@@ -348,7 +348,7 @@ func (n *Node) campaign(ctx context.Context, gone serverid.ID) {
 		}
 		leader := n.LeaderID()
 		hasLiveLeader := leader != "" && !n.health.isGone(leader)
-		if hasLiveLeader || ctx.Err() != nil {
+		if hasLiveLeader || ctx.Err() != nil || !isNeeded() {
 			return
 		}
 		n.StartElection(ctx)
@@ -363,7 +363,7 @@ func (n *Node) campaign(ctx context.Context, gone serverid.ID) {
 // a candidate or the leader.
 func (n *Node) StartElection(ctx context.Context) {
 	began, term := time.Now(), n.Term()
-	if n.Role() != Follower || n.hasLeader(n.id) || n.holdsBack() {
+	if !n.isIdleFollower() || n.hasLeader(n.id) || n.holdsBack() {
 		return
 	}
 	if !n.health.beginCampaign(began, n.opts.Timing.Stagger) {
@@ -371,7 +371,7 @@ func (n *Node) StartElection(ctx context.Context) {
 	}
 	granted := n.preVotes(ctx)
 	hasYielded := !n.health.endCampaign(began)
-	isOvertaken := n.Role() != Follower || n.Term() != term
+	isOvertaken := !n.isIdleFollower() || n.Term() != term
 	if !granted || hasYielded || isOvertaken {
 		return
 	}
@@ -382,6 +382,10 @@ func (n *Node) StartElection(ctx context.Context) {
 		n.log.Debug("cannot start an election", "error", err)
 	}
 }
+
+// isIdleFollower reports whether this node is a follower that is not handling a vote request. On a slow disk, storing
+// a vote can take longer than the heartbeat timeout, and Raft reports the old term meanwhile.
+func (n *Node) isIdleFollower() bool { return n.votesInFlight.Load() == 0 && n.Role() == Follower }
 
 // TakeOver starts an election even if there is a leader, as if that leader had transferred leadership to this node.
 func (n *Node) TakeOver() error {

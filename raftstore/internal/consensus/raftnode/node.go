@@ -128,6 +128,8 @@ type Node struct {
 	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
 	// inCampaign keeps two calls of campaign from overlapping, because a leader can fall silent and then die.
 	inCampaign atomic.Bool
+	// votesInFlight counts the vote requests that Raft has not answered yet.
+	votesInFlight atomic.Int32
 	// newest is the leader with the highest term that has sent this node a request.
 	newest atomic.Pointer[newLeader]
 	// conflict is the latest leader request that contradicted an applied entry (see Conflict).
