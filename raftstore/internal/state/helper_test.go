@@ -93,7 +93,7 @@ func openSessionOp(clientSession uint64) entry.Op {
 }
 
 // applyNext applies ops as m's next log entry and returns their statuses. It first opens any client session that ops
-// use for the first time.
+// use for the first time. Parallel tests must not call it.
 func applyNext(t testing.TB, m *Machine, h entry.Header, ops ...entry.Op) []wire.Status {
 	t.Helper()
 	known := opened[m.path]

@@ -47,7 +47,7 @@ func TestOnlyTheSlowReaderIsAborted(t *testing.T) {
 			return r, err
 		},
 	} {
-		testutil.RunBubble(t, name, func(t *testing.T) {
+		test := func(t *testing.T) {
 			m := newMachine(t, manualFlush)
 			slow, err := open(m)
 			testutil.OK(t, err)
@@ -75,6 +75,7 @@ func TestOnlyTheSlowReaderIsAborted(t *testing.T) {
 			if got := m.AbortWarnings(); got != nil || m.Damage() != nil {
 				t.Errorf("in the end, the warnings are %q, and the damage is %v", got, m.Damage())
 			}
-		})
+		}
+		t.Run(name, func(t *testing.T) { testutil.SerialBubble(t, test) })
 	}
 }
