@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
@@ -62,7 +61,7 @@ func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uin
 		own := datadir.NewIdentity(fmt.Sprintf("n%d", i+1))
 		own.Incarnation = "00000001"
 		id := own.ID()
-		mux, err := peernet.Listen("127.0.0.1:0", peernet.Options{Network: rawconn.TCP{},
+		mux, err := peernet.Listen("127.0.0.1:0", peernet.Options{Network: testutil.NetworkOf(t),
 			Logger: slog.New(slog.DiscardHandler), Serve: func(nc net.Conn, _, _ serverid.ID) { nc.Close() }})
 		testutil.OK(t, err)
 		t.Cleanup(func() { mux.Close() })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
@@ -61,8 +62,7 @@ func TestQuorumCheck(t *testing.T) {
 		"both are down":        {down, down, batch.ErrRetry},
 		"one down, one hangs":  {down, hangs, batch.ErrRetry},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			var now atomic.Uint64
 			relative := func(f func(context.Context) (uint64, error)) func(context.Context) (uint64, error) {
 				return func(ctx context.Context) (uint64, error) {
@@ -82,46 +82,44 @@ func TestQuorumCheck(t *testing.T) {
 // TestReadWaitsForTheNextRound checks that a read does not use a quorum check that was already in flight when the read
 // arrived, and that waiting reads share the next check.
 func TestReadWaitsForTheNextRound(t *testing.T) {
-	t.Parallel()
-	var now atomic.Uint64
-	questions, answers := make(chan struct{}, 100), make(chan struct{})
-	other := func(ctx context.Context) (uint64, error) {
-		questions <- struct{}{}
-		select {
-		case <-answers:
-			return now.Load(), nil
-		case <-ctx.Done():
-			return 0, ctx.Err()
+	testutil.Bubble(t, func(t *testing.T) {
+		var now atomic.Uint64
+		questions, answers := make(chan struct{}, 100), make(chan struct{})
+		other := func(ctx context.Context) (uint64, error) {
+			questions <- struct{}{}
+			select {
+			case <-answers:
+				return now.Load(), nil
+			case <-ctx.Done():
+				return 0, ctx.Err()
+			}
 		}
-	}
-	v, n := startLeaderWithVoters(t, other, other)
-	now.Store(n.Serving.Load())
-	first, second := make(chan error, 1), make(chan error, 5)
-	go func() { first <- n.ConfirmLeadership(context.Background()) }()
-	<-questions
-	<-questions
-	for range cap(second) {
-		go func() { second <- n.ConfirmLeadership(context.Background()) }()
-	}
-	for waiting := 0; waiting < cap(second); {
-		n.reads.mu.Lock()
-		waiting = len(n.reads.waiting)
-		n.reads.mu.Unlock()
-	}
-	answers <- struct{}{}
-	testutil.OK(t, <-first)
-	<-questions
-	<-questions
-	if len(second) != 0 {
-		t.Error("a read used a quorum check that began before the read arrived")
-	}
-	answers <- struct{}{}
-	for range cap(second) {
-		testutil.OK(t, <-second)
-	}
-	if asked := v.asked.Load(); asked != 4 {
-		t.Errorf("got %d term requests, want 4 for two rounds with two followers", asked)
-	}
+		v, n := startLeaderWithVoters(t, other, other)
+		now.Store(n.Serving.Load())
+		first, second := make(chan error, 1), make(chan error, 5)
+		go func() { first <- n.ConfirmLeadership(context.Background()) }()
+		<-questions
+		<-questions
+		for range cap(second) {
+			go func() { second <- n.ConfirmLeadership(context.Background()) }()
+		}
+		synctest.Wait()
+		answers <- struct{}{}
+		testutil.OK(t, <-first)
+		<-questions
+		<-questions
+		synctest.Wait()
+		if len(second) != 0 {
+			t.Error("a read used a quorum check that began before the read arrived")
+		}
+		answers <- struct{}{}
+		for range cap(second) {
+			testutil.OK(t, <-second)
+		}
+		if asked := v.asked.Load(); asked != 4 {
+			t.Errorf("got %d term requests, want 4 for two rounds with two followers", asked)
+		}
+	})
 }
 
 // TestDeposedDuringRound checks that a leader that is deposed during a quorum check does not serve the read, even if
@@ -145,32 +143,33 @@ func TestDeposedDuringRound(t *testing.T) {
 }
 
 func TestQuorumCheckCancellation(t *testing.T) {
-	t.Parallel()
-	asked := make(chan struct{}, 10)
-	hangs := func(ctx context.Context) (uint64, error) {
-		asked <- struct{}{}
-		<-ctx.Done()
-		return 0, ctx.Err()
-	}
-	_, n := startLeaderWithVoters(t, hangs, hangs)
-	ctx, cancel := context.WithCancel(context.Background())
-	gaveUp, waits := make(chan error, 1), make(chan error, 1)
-	go func() { gaveUp <- n.ConfirmLeadership(ctx) }()
-	<-asked
-	go func() { waits <- n.ConfirmLeadership(context.Background()) }()
-	cancel()
-	if err := <-gaveUp; err != context.Canceled {
-		t.Errorf("canceled read: got %v, want context.Canceled", err)
-	}
-	n.Halt()
-	n.reads.close()
-	if err := <-waits; err != batch.ErrRetry {
-		t.Errorf("waiting read: got %v, want ErrRetry", err)
-	}
-	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
-		t.Errorf("read after Halt: got %v, want ErrRetry", err)
-	}
-	n.reads.close()
+	testutil.Bubble(t, func(t *testing.T) {
+		asked := make(chan struct{}, 10)
+		hangs := func(ctx context.Context) (uint64, error) {
+			asked <- struct{}{}
+			<-ctx.Done()
+			return 0, ctx.Err()
+		}
+		_, n := startLeaderWithVoters(t, hangs, hangs)
+		ctx, cancel := context.WithCancel(context.Background())
+		gaveUp, waits := make(chan error, 1), make(chan error, 1)
+		go func() { gaveUp <- n.ConfirmLeadership(ctx) }()
+		<-asked
+		go func() { waits <- n.ConfirmLeadership(context.Background()) }()
+		cancel()
+		if err := <-gaveUp; err != context.Canceled {
+			t.Errorf("canceled read: got %v, want context.Canceled", err)
+		}
+		n.Halt()
+		n.reads.close()
+		if err := <-waits; err != batch.ErrRetry {
+			t.Errorf("waiting read: got %v, want ErrRetry", err)
+		}
+		if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
+			t.Errorf("read after Halt: got %v, want ErrRetry", err)
+		}
+		n.reads.close()
+	})
 }
 
 // TestReadIndexNeedsQuorum checks that a leader that cannot reach a quorum gives out no read index.
