@@ -230,18 +230,26 @@ func TestReplyOutlivesTheLeader(t *testing.T) {
 
 // TestLateRequestIsNotExecuted delays a request, as a paused leader does. Its client leaves meanwhile.
 func TestLateRequestIsNotExecuted(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		r := newForwardingRig(t, forwardingProxy)
-		worker := r.dial("RPUSH q a b", "BLPOP q 0") // Only a busy worker's commands are forwarded.
-		r.delay.Store(int64(900 * time.Millisecond))
-		n := r.entries(func() {
-			worker.do("BLPOP q 0")
-			time.Sleep(100 * time.Millisecond)
-			worker.Close()
-			time.Sleep(time.Second)
+	for name, c := range map[string]struct {
+		delay   time.Duration
+		entries uint64
+	}{
+		"the leader declines it":               {550 * time.Millisecond, 0},
+		"the proxy cancels it at another node": {1500 * time.Millisecond, 1},
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			r := newForwardingRig(t, forwardingProxy)
+			worker := r.dial("RPUSH q a b", "BLPOP q 0") // Only a busy worker's commands are forwarded.
+			r.delay.Store(int64(c.delay))
+			n := r.entries(func() {
+				worker.do("BLPOP q 0")
+				time.Sleep(100 * time.Millisecond)
+				worker.Close()
+				time.Sleep(c.delay)
+			})
+			if r.direct().do("LRANGE q 0 -1", "b"); n != c.entries || r.delay.Load() != 0 {
+				t.Errorf("got %d log entries, want %d; the delay is still %d", n, c.entries, r.delay.Load())
+			}
 		})
-		if r.direct().do("LRANGE q 0 -1", "b"); n != 0 || r.delay.Load() != 0 {
-			t.Errorf("got %d log entries, want none; the delay is still %d", n, r.delay.Load())
-		}
-	})
+	}
 }
