@@ -67,7 +67,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 			continue
 		}
 		// A voter that is not ready may be too far behind to take over, however healthy it is.
-		lags := m.Hello.Reason != "" && m.Hello.Applied < here
+		lags := m.Hello.Reason != "" && m.Hello.Applied < here || m.Hello.IsCandidate()
 		better := cmp.Or(a.Health.Compare(m.ID, best.ID, time.Now()), cmp.Compare(applied, m.Hello.Applied)) < 0
 		if best.ID == "" || bestLags && !lags || bestLags == lags && better {
 			best = m.Member
@@ -84,21 +84,24 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 	default:
 		return nil, errs.Refuse("there is no node %s; the members are %s", name, a.Names())
 	}
-	if applied < here {
-		if err := a.awaitApplied(ctx, best, here); err != nil {
+	if applied < here || bestLags {
+		if err := a.awaitSuccessor(ctx, best, here); err != nil {
 			return nil, err
 		}
 	}
 	return func() error { return a.Raft.HandOver(ctx, best) }, nil
 }
 
-// awaitApplied waits, for at most Timing.Hello, until the member m has applied the Raft log up to index.
-func (a *admission) awaitApplied(ctx context.Context, m raftnode.Member, index uint64) error {
+// awaitSuccessor waits until the member m has applied the Raft log up to index, and is not a candidate.
+//
+// hashicorp/raft ignores a request to take over on a candidate. The loser of a fast election stays one until its
+// election times out, for up to two heartbeat timeouts, although it follows the winner meanwhile.
+func (a *admission) awaitSuccessor(ctx context.Context, m raftnode.Member, index uint64) error {
 	const pause = 20 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, a.Timing.Hello)
+	ctx, cancel := context.WithTimeout(ctx, max(a.Timing.Hello, 2*a.Heartbeat))
 	defer cancel()
 	for range wait.Ticks(ctx, pause) {
-		if h, err := a.Others.Probe(ctx, a.Raft.Peer(m)); err == nil && h.Applied >= index {
+		if h, err := a.Others.Probe(ctx, a.Raft.Peer(m)); err == nil && h.Applied >= index && !h.IsCandidate() {
 			return nil
 		}
 	}
