@@ -38,31 +38,34 @@ func (o *Options) clientAccess() (access, error) {
 // umask is locked while a socket is being created, because that temporarily changes the process-wide umask.
 var umask sync.Mutex
 
-// listen opens a listener on at. A Unix socket never has wider permissions than intended, even briefly. It is normally
-// created with its final mode. If its owner or group must change, it is created with mode 0 and gets its final mode
-// afterwards.
+// listen opens a listener on at. Other users never have more access to a Unix socket than intended, even briefly. They
+// normally get their final permissions when it is created. If its owner or group must change, they get them afterwards.
+//
+// The umask never restricts the daemon's own user, because it also applies to the files that other goroutines create.
 func (a access) listen(ctx context.Context, at wire.Address) (net.Listener, error) {
 	if at.Path() == "" || a == (access{uid: -1, gid: -1}) {
 		return at.Listen(ctx)
 	}
+	const groupAndOthers = 0o077
 	umask.Lock()
 	defer umask.Unlock()
-	before := unix.Umask(0)
+	before := unix.Umask(groupAndOthers)
 	defer unix.Umask(before)
 	final := 0o777 &^ fs.FileMode(before)
 	if a.perms != nil {
 		final = *a.perms
 	}
-	if a.uid < 0 && a.gid < 0 {
-		unix.Umask(int(0o777 &^ final))
-		return at.Listen(ctx)
+	changesOwner := a.uid >= 0 || a.gid >= 0
+	if !changesOwner {
+		unix.Umask(int(groupAndOthers &^ final))
 	}
-	unix.Umask(0o777)
 	l, err := at.Listen(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.setOwnerAndMode(at.Path(), final); err != nil {
+	// If the owner stays, only its own permissions are left to set. So the socket also serves where that is impossible,
+	// as in a chroot without /proc.
+	if err := a.setOwnerAndMode(at.Path(), final); err != nil && changesOwner {
 		l.Close()
 		return nil, err
 	}

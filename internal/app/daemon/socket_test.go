@@ -1,11 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -77,5 +80,34 @@ func TestSetOwnerAndModeRejectsLinks(t *testing.T) {
 	info, err := os.Stat(target)
 	if err != nil || info.Mode().Perm() != 0o600 || info.Sys().(*syscall.Stat_t).Uid != 0 {
 		t.Errorf("the link's target: %v, %v", info, err)
+	}
+}
+
+// TestSocketLeavesOtherFilesUsable creates directories while sockets are being created, which changes the umask.
+func TestSocketLeavesOtherFilesUsable(t *testing.T) {
+	dir := testutil.ShortDir(t)
+	at := testutil.Address(t, "UNIX:"+filepath.Join(dir, "s"))
+	ctx, cancel := context.WithCancel(t.Context())
+	var sockets sync.WaitGroup
+	defer sockets.Wait()
+	sockets.Go(func() {
+		defer cancel()
+		for _, gid := range slices.Repeat([]int{-1, os.Getegid()}, 200) {
+			l, err := access{-1, gid, new(fs.FileMode(0o600))}.listen(ctx, at)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			l.Close()
+		}
+	})
+	for other := filepath.Join(dir, "other"); ctx.Err() == nil; {
+		testutil.OK(t, os.Mkdir(other, 0o700))
+		info, err := os.Stat(other)
+		testutil.OK(t, err)
+		if info.Mode().Perm() != 0o700 {
+			t.Fatalf("a directory got the mode %v", info.Mode())
+		}
+		testutil.OK(t, os.Remove(other))
 	}
 }
