@@ -193,10 +193,7 @@ func (n *nameCollector) addRuntimeNames(source string) {
 
 	node := filepath.Join(s.Dir, "admin.sock")
 	for name, socket := range map[string]string{"dc_server": node, "dc_client": proxyAdmin} {
-		_, page := testutil.Page(t, "unix", socket, "/metrics")
-		for _, m := range metricLine.FindAllStringSubmatch(page, -1) {
-			n.add("%s metric %s%s", name, m[1], labelValue.ReplaceAllString(m[2], `=""`))
-		}
+		n.addMetrics(name, socket)
 	}
 	_, page := testutil.Page(t, "unix", proxyAdmin, "/v1/status")
 	n.addJSONFields("dc_client status", page)
@@ -212,6 +209,20 @@ func (n *nameCollector) addRuntimeNames(source string) {
 		if slices.Contains(args, "-json") {
 			n.addJSONFields(line, out)
 		}
+	}
+}
+
+// addMetrics records the metrics that the admin listener of tool at socket serves.
+func (n *nameCollector) addMetrics(tool, socket string) {
+	var page string
+	// A release that warns about its clients also counts their refused requests, from about a second after its start.
+	testutil.Eventually(n.t, tool+" counts refused requests", func() bool {
+		_, page = testutil.Page(n.t, "unix", socket, "/metrics")
+		return !strings.Contains(page, "distcache_client_warnings") ||
+			strings.Contains(page, "distcache_requests_refused_total")
+	})
+	for _, m := range metricLine.FindAllStringSubmatch(page, -1) {
+		n.add("%s metric %s%s", tool, m[1], labelValue.ReplaceAllString(m[2], `=""`))
 	}
 }
 
