@@ -53,7 +53,8 @@ waitaof 1 1 0
 memory|stats,memory|purge,memory|doctor,memory|malloc-stats,lastsave,lolwut
 slowlog|get,slowlog|len,slowlog|reset,latency|latest,module|list
 ! command|list FILTERBY PATTERN BIG
-sentinel|masters,sentinel|myid
+sentinel|myid
+! sentinel|masters
 ! sentinel|get-master-addr-by-name,sentinel|master,sentinel|replicas,sentinel|slaves,sentinel|sentinels BIG
 ! sentinel|ckquorum,sentinel|failover BIG
 ! asking,sentinel,slowlog,latency,module
