@@ -117,7 +117,10 @@ func TestDataDirectories(t *testing.T) {
 // The nodes get new addresses. Every node must serve all the data, even the node that had missed the last writes.
 func TestClusters(t *testing.T) {
 	t.Parallel()
+	running := make(chan struct{}, 2) // On a busy machine, the clusters of all releases would starve each other.
 	forEachArchive(t, "three-", func(t *testing.T, archive string) {
+		running <- struct{}{}
+		t.Cleanup(func() { <-running })
 		dir := unpackRecorded(t, archive)
 		places, err := procs.FreeAddresses(3)
 		testutil.OK(t, err)
@@ -125,14 +128,15 @@ func TestClusters(t *testing.T) {
 		for i, name := range []string{"n1", "n2", "n3"} {
 			list = append(list, raftstore.Node{Name: name, Address: places[i]})
 		}
+		var held contents
+		stores := make(map[string]*raftstore.Store)
 		for _, at := range list {
 			n := nodeIn(t, dir, at.Name)
 			n.Peer, n.Cluster = at.Address, list
-			s := n.open(t) // the node stays open until all subtests have finished
-			t.Run(at.Name, func(t *testing.T) {
-				t.Parallel()
-				n.held.mustBeIn(t, s, false)
-			})
+			stores[at.Name], held = n.open(t), n.held
+		}
+		for name, s := range stores {
+			t.Run(name, func(t *testing.T) { held.mustBeIn(t, s, false) })
 		}
 	})
 }
