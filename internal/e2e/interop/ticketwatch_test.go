@@ -1,7 +1,6 @@
 package interop
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +37,7 @@ type ticketHistory struct {
 	keys   map[string]bool
 	held   []*heldTicket
 	tries  []attempt
-	differ []span // periods in which the two servers encrypted with different keys
+	differ []mismatch
 }
 
 // A heldTicket is a TLS session ticket that the test keeps for later resumption attempts.
@@ -55,7 +54,12 @@ type attempt struct {
 	resumed  bool
 }
 
-type span struct{ from, to time.Time }
+// A mismatch is a period in which two TLS servers encrypted tickets with different keys. It lasts from the first to the
+// last sample that showed these two keys, so a delay between samples cannot make it seem longer than it was.
+type mismatch struct {
+	keyNames [2]string
+	from, to time.Time
+}
 
 // slack is the tolerance for scheduling delays on a busy machine.
 const slack = 4 * time.Second
@@ -102,7 +106,7 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 		defer m.up.RUnlock()
 	}
 	for _, version := range []resumecheck.Kind{resumecheck.Ticket12, resumecheck.Ticket13} {
-		var names [2][]byte
+		var names [2]string
 		for i, s := range r.pair {
 			if err := s.Died(); err != nil {
 				return err
@@ -113,12 +117,12 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 			} else if err != nil {
 				return err
 			}
-			names[i] = x.KeyName()
-			r.keys[string(names[i])] = true
+			names[i] = string(x.KeyName())
+			r.keys[names[i]] = true
 			r.held = append(r.held, &heldTicket{Session: x, from: i, made: time.Now()})
 		}
-		if names[0] != nil && names[1] != nil {
-			r.compare(bytes.Equal(names[0], names[1]))
+		if names[0] != "" && names[1] != "" {
+			r.compare(names)
 		}
 	}
 	ages := []time.Duration{0, r.minLifetime - slack - time.Second,
@@ -143,18 +147,18 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	return nil
 }
 
-// compare records whether the two TLS servers currently encrypt tickets with the same key. It maintains r.differ, the
-// list of periods in which their keys differed.
-func (r *ticketHistory) compare(same bool) {
-	now := time.Now()
-	last := len(r.differ) - 1
-	going := last >= 0 && r.differ[last].to.IsZero()
-	switch {
-	case same && going:
-		r.differ[last].to = now
-	case !same && !going && !r.pair[0].noKeyName:
-		r.differ = append(r.differ, span{from: now})
+// compare takes a sample of the keys with which the two TLS servers encrypt tickets. If the keys differ, it starts or
+// extends a mismatch.
+func (r *ticketHistory) compare(keyNames [2]string) {
+	if keyNames[0] == keyNames[1] || r.pair[0].noKeyName {
+		return
 	}
+	now := time.Now()
+	if last := len(r.differ) - 1; last >= 0 && r.differ[last].keyNames == keyNames {
+		r.differ[last].to = now
+		return
+	}
+	r.differ = append(r.differ, mismatch{keyNames: keyNames, from: now, to: now})
 }
 
 // isTransient reports whether err means that a server timed out or did not accept a connection, as happens while it
@@ -258,9 +262,6 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 // ignores periods during which a dc_client was suspended.
 func (r *ticketHistory) longestMismatch(e freezeEvents) (d time.Duration) {
 	for _, s := range r.differ {
-		if s.to.IsZero() {
-			s.to = time.Now()
-		}
 		if e.thawed.IsZero() || s.to.Before(e.missed[0]) || s.from.After(e.recoveredAt(r)) {
 			d = max(d, s.to.Sub(s.from))
 		}
