@@ -193,9 +193,11 @@ func slowRotations(t *testing.T) int {
 
 // TestFleet checks that TLS servers on two machines resume each other's session tickets across ten key rotations.
 // Meanwhile the cluster's leader is killed, one dc_client is suspended for two rotations, and one machine reboots.
+//
+// The test does not run in parallel with others. Its keys expire by the real clock, so sixteen servers must reload them
+// within seconds.
 func TestFleet(t *testing.T) {
 	needs(t, "openssl")
-	t.Parallel()
 	makeCertificate(t)
 	f := newTestCluster(t, 3, 0)
 	began := time.Now()
