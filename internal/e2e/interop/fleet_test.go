@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -183,6 +184,26 @@ func (fl *fleet) waitForSameKeys(t *testing.T) {
 	}
 }
 
+// keepAwake wakes the event loops of the fleet's servers until the test ends, as steady traffic would. The machines
+// must not boot meanwhile.
+//
+// lighttpd checks its key file when the Unix time is a multiple of 64. It reads that time only at its first wakeup in
+// each second of the monotonic clock. With one request per second, it therefore misses many of its checks.
+func (fl *fleet) keepAwake(t *testing.T) {
+	var wakers sync.WaitGroup
+	t.Cleanup(wakers.Wait)
+	for _, m := range fl.machines {
+		for _, s := range m.servers {
+			wakers.Go(func() {
+				for tick := time.Tick(2 * time.Millisecond); t.Context().Err() == nil; <-tick {
+					// SIGCHLD has no other effect. It fails only if the server has died, which the watch reports.
+					_ = s.Signal(syscall.SIGCHLD)
+				}
+			})
+		}
+	}
+}
+
 // slowRotations returns the number of key rotations to test with lighttpd. The default is 1, because each rotation
 // takes two and a half minutes.
 func slowRotations(t *testing.T) int {
@@ -202,6 +223,7 @@ func TestFleet(t *testing.T) {
 	f := newTestCluster(t, 3, 0)
 	began := time.Now()
 	slow := newFleet(t, f, "slow", 145*time.Second, lighttpd)
+	slow.keepAwake(t)
 	slowly := slow.watch(t)
 	fl := newFleet(t, f, "quick", 15*time.Second, serverKinds...)
 	fl.waitForSameKeys(t)
