@@ -27,6 +27,7 @@ var All = []Release{
 	{"0.6.0", "3b5ff025"},
 	{"0.7.0", "54634afc"},
 	{"0.8.0", "9451087e"},
+	{"0.9.0", "94437593"},
 }
 
 // Last returns the newest release.
