@@ -63,13 +63,6 @@ To check a dc_client, pass its -admin address to -connect.`,
 	}
 }
 
-// These constants are the kinds of problem that only "dc_admin check" reports. Package admin defines the other kinds.
-const (
-	kindError      = "error"       // the node is unreachable or returned an error
-	kindNotAlive   = "not-alive"   // the liveness check (-alive) failed
-	kindCannotStop = "cannot-stop" // stopping the node would cost the quorum (-can-stop)
-)
-
 func check(ctx context.Context, c *call) error {
 	if err := c.checkNoOperands("check"); err != nil {
 		return err
@@ -90,7 +83,7 @@ func check(ctx context.Context, c *call) error {
 		return err
 	}
 	if err = c.explain(err); err != nil {
-		found = append(found, loadstats.Problem{Kind: kindError, Text: err.Error()})
+		found = append(found, loadstats.Problem{Kind: admin.CheckError, Text: err.Error()})
 	}
 	failed := slices.ContainsFunc(found, admin.FailsCheck)
 	if c.json {
@@ -125,7 +118,7 @@ func (c *call) checkProcess(ctx context.Context) ([]loadstats.Problem, error) {
 	text := "not ready: "
 	ask := c.node.Ready
 	if c.alive {
-		kind = kindNotAlive
+		kind = admin.NotAlive
 		text = "not alive: "
 		ask = c.node.Alive
 	}

@@ -207,7 +207,7 @@ func TestCheckWithoutANode(t *testing.T) {
 	}
 	err := json.Unmarshal([]byte(out), &got)
 	if err != nil || got.OK || status != 1 ||
-		!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: kindError, Text: want}}) {
+		!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: admin.CheckError, Text: want}}) {
 		t.Errorf("exit status %d, %v, got %s", status, err, out)
 	}
 }

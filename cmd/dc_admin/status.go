@@ -72,18 +72,12 @@ func status(ctx context.Context, c *call) error {
 		line("certificate", "%s, %s", sanitize(s.Certificate),
 			strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
 	}
-	if s.Insecure {
-		line("peer port", "no TLS: anyone who can reach it can read and change every session")
-	}
 	line("sessions", "%s", formatUsage(s))
 	if what := formatSealing(s); what != "" {
 		line("sealing", "%s", what)
 	}
 	if what := olderRings(s); what != "" {
 		line("older rings", "%s", what)
-	}
-	if s.SealTrouble != "" {
-		line("seal key", "%s", sanitize(s.SealTrouble))
 	}
 	if s.Role != admin.RoleMemory {
 		if what := sanitize(admin.Level(s)); what != "" {
@@ -100,14 +94,8 @@ func status(ctx context.Context, c *call) error {
 		if s.DiskReserve > 0 {
 			line("disk", "%s free, reserve %s", bytesize.Format(s.DiskFree), bytesize.Format(s.DiskReserve))
 		}
-		if s.Damage != "" {
-			line("trouble", "%s", sanitize(s.Damage))
-		}
-		if s.DiskTrouble != "" {
-			line("trouble", "%s", sanitize(s.DiskTrouble))
-		}
-		if s.DiskSlow != "" {
-			line("trouble", "%s", sanitize(s.DiskSlow))
+		for _, p := range admin.ProcessProblems(s.Node, s.Process) {
+			line("trouble", "%s", sanitize(p.Text))
 		}
 		line("reads", "%s", orDash(s.Reads))
 		if s.Clocks != "" {

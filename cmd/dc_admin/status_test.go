@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,6 +82,24 @@ func TestUptime(t *testing.T) {
 	} {
 		if got := formatSeconds(n); got != want {
 			t.Errorf("%d: got %s, want %s", n, got, want)
+		}
+	}
+}
+
+func TestStatusListsTheSameTroubleAsCheck(t *testing.T) {
+	node := healthyNode()
+	p := &node.status.Process
+	p.Divergence, p.CertificateTrouble, p.DiskSlow, p.Insecure = "n3 differs", "wrong CA", "the disk is slow", true
+	node.members[1].Process = *p
+	serve(t, node)
+	problems, _ := runCheck(t)
+	if strings.Count(problems, "\n") != 4 {
+		t.Fatalf("want four problems:\n%s", problems)
+	}
+	status := mustRun(t, "status")
+	for line := range strings.Lines(problems) {
+		if !strings.Contains(status, strings.TrimPrefix(line, "n2: ")) {
+			t.Errorf("the status lacks %q:\n%s", line, status)
 		}
 	}
 }

@@ -13,10 +13,6 @@ import (
 // uses the same threshold.
 const nearlyFull = 0.8
 
-// Eviction is the Kind of a warning that a database has lost keys. A full cache serves as designed, so this is the one
-// problem for which "dc_admin check" does not fail.
-const Eviction = "eviction"
-
 // evictionProblems returns a warning for each database that has recently lost keys that it should keep.
 func evictionProblems(list raftstore.Databases) (found []loadstats.Problem) {
 	for _, d := range list {

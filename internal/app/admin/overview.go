@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -30,34 +29,6 @@ type Overview struct {
 	Databases raftstore.Databases `json:"databases,omitempty"`
 	// Usage says how full the whole store is. Older nodes omit it.
 	Usage *Usage `json:"usage,omitempty"`
-}
-
-// These constants are the kinds of problem that are diagnosed from load statistics. Only an Overview reports them; the
-// function Problems does not.
-const (
-	kindFailures       = "failures"
-	kindDominantClient = "client"
-	kindCPU            = "processor"
-	kindSlowDisk       = "slow-disk"
-	kindNetwork        = "network"
-)
-
-// kindsByUrgency orders the kinds of problem: first outages, then what clients suffer, then causes of slowness, then
-// problems that are not urgent.
-var kindsByUrgency = slices.Concat(
-	[]string{kindDiverged, NoLeader, kindFilesLost, kindDamaged, kindUnreachable, NotReady, kindNotServing, kindSeal,
-		kindFailures},
-	symptom.Kinds,
-	[]string{kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, Eviction,
-		kindClock, kindCertificate, kindLevel, kindVersion, kindInsecure})
-
-// rank returns the sort key of p for the list Overview.Problems.
-func rank(p loadstats.Problem) int {
-	at := slices.Index(kindsByUrgency, p.Kind)
-	if p.Warning {
-		at += len(kindsByUrgency)
-	}
-	return at
 }
 
 // These are the thresholds at which a member's statistics count as a performance problem.

@@ -11,28 +11,6 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// These are the values of a problem's Kind field. They appear in JSON output and must not change.
-const (
-	NoLeader = "no-leader"
-	// NotReady means that the node that was asked for its status is not ready to serve clients.
-	NotReady        = "not-ready"
-	kindDiverged    = "diverged"   // the members' data differs
-	kindDamaged     = "damaged"    // a member has found damage in its files
-	kindFilesLost   = "files-lost" // files that a member uses are no longer in its data directory
-	kindClock       = "clock"
-	kindUnreachable = "unreachable"
-	kindNotServing  = "state" // a member does not vote, is not ready, or has no leader
-	kindLag         = "lag"
-	kindVersion     = "version"
-	kindCertificate = "certificate"
-	kindInsecure    = "insecure"
-	kindSeal        = "seal"
-	kindDisk        = "disk"
-	kindCapacity    = "capacity" // a database refuses writes or soon will, or the disks limit the store
-	// A rolling upgrade is unfinished, or a member is too old to read the cluster's data format.
-	kindLevel = "level"
-)
-
 // MaxLag is how many Raft log entries a member may be behind before that is reported as a problem. docs/alerts.yml uses
 // the same limit.
 const MaxLag = 10_000
@@ -83,7 +61,6 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	add := func(kind, format string, args ...any) {
 		found = append(found, impairment(m.Name, kind, format, args...))
 	}
-	warn := func(kind, format string, args ...any) { found = append(found, warning(m.Name, kind, format, args...)) }
 	who := "a voter"
 	if !m.Voter {
 		who = "not a voter"
@@ -107,53 +84,63 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	default:
 		add(kindNotServing, "it is %s, %s", m.Role, who)
 	}
-	if diskfault.IsFilesLost(m.Damage) {
-		add(kindFilesLost, "%s", m.Damage)
-	} else if m.Damage != "" {
-		add(kindDamaged, "%s", m.Damage)
-	}
-	if m.Divergence != "" {
-		add(kindDiverged, "the members' data has diverged: %s", m.Divergence)
-	}
 	// A lagging member normally reports itself as not ready, and says why in m.Reason. Older versions do not, so detect
 	// their lag here.
 	if m.Lag > MaxLag && m.Reason == "" {
 		add(kindLag, "%d log entries behind", m.Lag)
 	}
-	if m.Certificate != "" && m.Expires != nil &&
-		time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
-		report := warn
-		if time.Now().After(*m.Expires) {
-			report = add
-		}
-		report(kindCertificate, "its certificate %s", Validity(*m.Expires))
-	}
-	if m.CertificateTrouble != "" {
-		warn(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
-			m.CertificateTrouble)
-	}
-	for _, trouble := range diskfault.Split(m.DiskTrouble) {
-		report := add
-		if diskfault.IsAbort(trouble) {
-			report = warn
-		}
-		report(kindDisk, "%s", trouble)
-	}
-	if m.DiskSlow != "" {
-		warn(kindDisk, "%s", m.DiskSlow)
-	}
-	if m.SealTrouble != "" {
-		report := warn
-		if m.Undecryptable > 0 {
-			report = add
-		}
-		report(kindSeal, "seal key: %s", m.SealTrouble)
-	}
-	if m.Insecure {
-		warn(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
-	}
+	found = append(found, ProcessProblems(m.Name, m.Process)...)
 	if !config.SameRelease(m.Version, s.Version) {
-		warn(kindVersion, "runs version %s, but %s runs %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
+		found = append(found, warning(m.Name, kindVersion, "runs version %s, but %s runs %s", orUnknown(m.Version),
+			s.Node, orUnknown(s.Version)))
+	}
+	return found
+}
+
+// ProcessProblems returns the problems that the named node reports about itself in p: those of its files, disk,
+// certificate, seal key and peer port.
+func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Problem) {
+	add := func(kind, format string, args ...any) { found = append(found, impairment(node, kind, format, args...)) }
+	warn := func(kind, format string, args ...any) { found = append(found, warning(node, kind, format, args...)) }
+	for _, fault := range diskfault.Parse(p.Damage, p.DiskTrouble) {
+		switch fault.Kind {
+		case diskfault.Lost:
+			add(kindFilesLost, "%s", fault.Text)
+		case diskfault.Damaged:
+			add(kindDamaged, "%s", fault.Text)
+		case diskfault.Aborted:
+			warn(kindDisk, "%s", fault.Text)
+		default:
+			add(kindDisk, "%s", fault.Text)
+		}
+	}
+	if p.Divergence != "" {
+		add(kindDiverged, "the members' data has diverged: %s", p.Divergence)
+	}
+	if p.Certificate != "" && p.Expires != nil &&
+		time.Until(*p.Expires) < tlsconf.WarningPeriod(p.ValidFrom, *p.Expires) {
+		report := warn
+		if time.Now().After(*p.Expires) {
+			report = add
+		}
+		report(kindCertificate, "its certificate %s", Validity(*p.Expires))
+	}
+	if p.CertificateTrouble != "" {
+		warn(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
+			p.CertificateTrouble)
+	}
+	if p.DiskSlow != "" {
+		warn(kindDisk, "%s", p.DiskSlow)
+	}
+	if p.SealTrouble != "" {
+		report := warn
+		if p.Undecryptable > 0 {
+			report = add
+		}
+		report(kindSeal, "seal key: %s", p.SealTrouble)
+	}
+	if p.Insecure {
+		warn(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
 	}
 	return found
 }

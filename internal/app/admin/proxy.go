@@ -53,7 +53,7 @@ func (c *Client) Proxy(ctx context.Context) (p Proxy, err error) {
 	if errors.Is(err, ErrProxy) { // The listener is a dc_client without the /v1/overview route, such as version 0.1.0.
 		err = c.call(ctx, http.MethodGet, statusPath, nil, &p)
 		if !slices.ContainsFunc(p.Servers, func(s ProxyServer) bool { return s.State == "ready" }) {
-			p.Problems = []loadstats.Problem{{Kind: "no-server", Text: "no server is available"}}
+			p.Problems = []loadstats.Problem{{Kind: NoServer, Text: "no server is available"}}
 		}
 	}
 	if err == nil && p.Servers == nil {

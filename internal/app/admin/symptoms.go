@@ -10,10 +10,6 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// FailsCheck reports whether "dc_admin check" exits with status 1 because of p. It does not for the warnings about what
-// clients suffer, because scripts take that status to mean that the cluster itself is unhealthy.
-func FailsCheck(p loadstats.Problem) bool { return p.Kind != Eviction && !symptom.IsKind(p.Kind) }
-
 // ClientWarnings converts the result of [symptom.Tracker.Warnings] to problems, the most urgent first.
 func ClientWarnings(warnings map[string][]string) (found []loadstats.Problem) {
 	for _, kind := range symptom.Kinds {

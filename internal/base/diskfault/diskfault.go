@@ -22,22 +22,81 @@ const (
 	aborted = "aborted a slow "
 )
 
+// These phrases begin a warning in the field DiskTrouble if a disk lacks space or inodes.
+const (
+	OwnDiskFull     = "the disk is nearly full"
+	VotersDisksFull = "the disks of too many voters are nearly full"
+	NoInodes        = "the disk has no free inodes"
+)
+
 // separator separates the warnings in the field DiskTrouble.
 const separator = "; also, "
 
-// IsFilesLost reports whether the field Damage describes lost files, as opposed to a damaged file.
-func IsFilesLost(damage string) bool { return strings.HasPrefix(damage, FilesLost) }
+// A Kind classifies a fault.
+type Kind int
 
-// IsAbort reports whether a warning is about an aborted reader, as opposed to a disk that is nearly full.
-func IsAbort(warning string) bool { return strings.HasPrefix(warning, aborted) }
+// These are the kinds of fault.
+const (
+	Other      Kind = iota // a warning in DiskTrouble that begins with no known phrase
+	Damaged                // a file is damaged
+	Lost                   // files in use are no longer in the data directory
+	NearlyFull             // a disk lacks space or inodes
+	Aborted                // a slow reader was aborted
+)
+
+var kindByPhrase = map[string]Kind{
+	FilesLost:       Lost,
+	OwnDiskFull:     NearlyFull,
+	VotersDisksFull: NearlyFull,
+	NoInodes:        NearlyFull,
+	aborted:         Aborted,
+}
+
+// A Fault is one sentence of the field Damage or DiskTrouble.
+type Fault struct {
+	Kind Kind
+	Text string
+}
+
+// Faults lists the faults of one node.
+type Faults []Fault
+
+// Parse returns the faults in the fields Damage and DiskTrouble.
+func Parse(damage, trouble string) (faults Faults) {
+	if damage != "" {
+		faults = append(faults, classify(damage, Damaged))
+	}
+	for _, warning := range split(trouble) {
+		faults = append(faults, classify(warning, Other))
+	}
+	return faults
+}
+
+// classify returns the fault that text describes. Its kind is fallback if text begins with no known phrase.
+func classify(text string, fallback Kind) Fault {
+	for phrase, kind := range kindByPhrase {
+		if strings.HasPrefix(text, phrase) {
+			return Fault{Kind: kind, Text: text}
+		}
+	}
+	return Fault{Kind: fallback, Text: text}
+}
+
+// Has reports whether one of the faults is of the given kind.
+func (faults Faults) Has(kind Kind) bool {
+	return slices.ContainsFunc(faults, func(f Fault) bool { return f.Kind == kind })
+}
+
+// IsFilesLost reports whether the field Damage describes lost files, as opposed to a damaged file.
+func IsFilesLost(damage string) bool { return Parse(damage, "").Has(Lost) }
 
 // Join returns the field DiskTrouble for the given warnings. It leaves out empty warnings.
 func Join(warnings []string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(warnings), func(w string) bool { return w == "" }), separator)
 }
 
-// Split returns the warnings in the field DiskTrouble.
-func Split(trouble string) []string {
+// split returns the warnings in the field DiskTrouble.
+func split(trouble string) []string {
 	if trouble == "" {
 		return nil
 	}
@@ -46,15 +105,10 @@ func Split(trouble string) []string {
 
 // Find returns the warning in the field DiskTrouble that begins with phrase, or "" if there is none.
 func Find(trouble, phrase string) string {
-	for _, warning := range Split(trouble) {
+	for _, warning := range split(trouble) {
 		if strings.HasPrefix(warning, phrase) {
 			return warning
 		}
 	}
 	return ""
-}
-
-// IsNearlyFull reports whether the field DiskTrouble warns of a lack of space or inodes.
-func IsNearlyFull(trouble string) bool {
-	return slices.ContainsFunc(Split(trouble), func(warning string) bool { return !IsAbort(warning) })
 }

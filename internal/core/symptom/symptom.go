@@ -6,10 +6,7 @@
 // problems, so that one "dc_admin check" covers all nodes and proxies.
 package symptom
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // A Cause says what has gone wrong. Its values are sent from proxies to nodes, and must not change.
 type Cause string
@@ -124,6 +121,3 @@ type Symptom struct {
 
 // Kind returns the kind of problem as which s is reported.
 func (s Symptom) Kind() string { return rules[s.Cause].kind }
-
-// IsKind reports whether problems of the given kind stand for symptoms.
-func IsKind(kind string) bool { return slices.Contains(Kinds, kind) }

@@ -108,7 +108,7 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	return slow
 }
 
-const inodeWarning = "the disk has no free inodes, so the node cannot create files, and may have to stop; delete " +
+const inodeWarning = diskfault.NoInodes + ", so the node cannot create files, and may have to stop; delete " +
 	"other programs' files on that disk (see df -i)"
 
 // checkInodes records whether the disk has run out of inodes, and logs any change.

@@ -61,10 +61,10 @@ func status(out metrics.Out, s raftstore.Status) {
 		s.LevelHeldSince != nil)
 	out.Bool("raft_diverged", "1 if this node has detected that members hold different data.",
 		s.Divergence != "")
-	filesLost := diskfault.IsFilesLost(s.Damage)
+	faults := diskfault.Parse(s.Damage, s.DiskTrouble)
 	out.Bool("disk_files_lost", "1 if files that this node uses were deleted, replaced or hidden by a mount.",
-		filesLost)
-	out.Bool("state_damaged", "1 if this node has found damage in its state file.", s.Damage != "" && !filesLost)
+		faults.Has(diskfault.Lost))
+	out.Bool("state_damaged", "1 if this node has found damage in its state file.", faults.Has(diskfault.Damaged))
 	out.Gauge("records", "Unexpired records (Redis and memcached keys). They are included in distcache_sessions.",
 		float64(s.Records))
 	out.Gauge("records_bytes", "Size of the keys and values of all records.", float64(s.RecordsBytes))
@@ -78,7 +78,7 @@ func status(out metrics.Out, s raftstore.Status) {
 		"or 0.", float64(s.DiskLimit))
 	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, if its disk has no free "+
 		"inodes, or if it is the leader and rejects new sessions because other voters are low on disk space.",
-		diskfault.IsNearlyFull(s.DiskTrouble))
+		faults.Has(diskfault.NearlyFull))
 	out.Bool("disk_slow", "1 if Raft log writes take longer than -slow-disk.", s.DiskSlow != "")
 	out.Gauge("undecryptable_items", "Stored sessions, records and pages that are encrypted with a key ring that "+
 		"this node lacks.", float64(s.Undecryptable))

@@ -1,11 +1,11 @@
 package memberhealth
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
@@ -39,7 +39,7 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 		refuses = m.lowText()
 	case len(low) > 0 && able <= voters/2:
 		slices.Sort(low)
-		refuses = fmt.Sprintf("the disks of too many voters are nearly full: %s", strings.Join(low, ", "))
+		refuses = diskfault.VotersDisksFull + ": " + strings.Join(low, ", ")
 	}
 	m.refuses.set(refuses, now)
 	return refuses

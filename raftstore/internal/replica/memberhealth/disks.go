@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
@@ -160,7 +161,7 @@ func (m *Members) lowText() string {
 	// Report the file system's free space, or m.available if that is smaller. m.available also subtracts changes that
 	// have yet to be written to disk.
 	free := max(0, min(m.free, m.available))
-	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", bytesize.Format(free),
+	return fmt.Sprintf("%s: %s free, and the reserve is %s", diskfault.OwnDiskFull, bytesize.Format(free),
 		bytesize.Format(m.reserve))
 }
 
