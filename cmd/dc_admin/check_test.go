@@ -134,7 +134,7 @@ func TestCheck(t *testing.T) {
 			f.members[2].Role, f.members[2].Error = raftstore.RoleUnreachable, "no answer\nin time"
 			f.members[1].Role = raftstore.RoleCandidate
 		}, []string{
-			"no leader: 1 of 3 voters responds (n2), but a quorum is 2; no response from n1, n3",
+			"no leader: 1 of 3 voters responds (n2), but a quorum is 2; no response from n1, n3" + recoveryHint,
 			"n2: not ready: no leader: this node is candidate",
 			"n1: unreachable (a voter): connection refused",
 			"n3: unreachable (a voter): no answer; in time",

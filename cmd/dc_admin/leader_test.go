@@ -39,7 +39,7 @@ func TestNoLeader(t *testing.T) {
 		},
 	}
 	serve(t, node)
-	const why = "1 of 2 voters responds (n1), but a quorum is 2; no response from n2\n"
+	const why = "1 of 2 voters responds (n1), but a quorum is 2; no response from n2" + recoveryHint + "\n"
 	for _, change := range [][]string{{"leave"}, {"remove", "n2"}, {"transfer"}, {"transfer", "n2"}} {
 		node.noLeader, node.lastCall = true, ""
 		var notes bytes.Buffer
@@ -61,3 +61,6 @@ func TestNoLeader(t *testing.T) {
 		t.Errorf("with a leader: %v, printed %s", err, notes.String())
 	}
 }
+
+// recoveryHint ends the description of a lost quorum.
+const recoveryHint = `; if the missing voters are gone for good, see "dc_admin help recover"`

@@ -94,7 +94,8 @@ func TestLikeliestCause(t *testing.T) {
 			s.Role, s.Leader, m[0].Role = raftstore.RoleCandidate, "", raftstore.RoleCandidate
 			m[1] = raftstore.Member{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
 			m[2] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
-		}, "", "no leader: 1 of 3 voters responds (n1), but a quorum is 2; no response from n2, n3"},
+		}, "", "no leader: 1 of 3 voters responds (n1), but a quorum is 2; no response from n2, n3" +
+			missingVotersAdvice},
 		"a node that catches up": {func(s *raftstore.Status, m []raftstore.Member) {
 			s.Reason, m[0].Reason = "catching up: 5 log entries to go", "catching up: 5 log entries to go"
 		}, "n1", "not ready: catching up: 5 log entries to go"},

@@ -8,8 +8,8 @@ import (
 )
 
 // Votes explains to an operator whether the cluster can elect a leader. The text says which voters respond, and how
-// many are needed for a quorum. A voter that has lost its data directory does not count as responding. If too many
-// voters have lost their data, the text also explains how to recover.
+// many are needed for a quorum. A voter that has lost its data directory does not count as responding. Without a
+// quorum, the text also explains how to recover.
 func Votes(members []raftstore.Member) string {
 	var up, down, lost []string
 	for _, m := range members {
@@ -31,21 +31,29 @@ func Votes(members []raftstore.Member) string {
 	if len(up) > 0 {
 		text += " (" + strings.Join(up, ", ") + ")"
 	}
-	if need := voters/2 + 1; len(up) >= need {
+	quorum := voters/2 + 1
+	if len(up) >= quorum {
 		text += ", which is enough to elect a leader"
 	} else {
-		text += fmt.Sprintf(", but a quorum is %d", need)
+		text += fmt.Sprintf(", but a quorum is %d", quorum)
 	}
 	if len(down) > 0 {
 		text += "; no response from " + strings.Join(down, ", ")
 	}
 	if loss := raftstore.MajorityLost(members); loss != nil {
-		text += "; " + loss.String() + recoveryAdvice(loss)
-	} else if len(lost) > 0 {
+		return text + "; " + loss.String() + recoveryAdvice(loss)
+	}
+	if len(lost) > 0 {
 		text += "; " + raftstore.DirectoriesLost(lost)
+	}
+	if len(up) < quorum {
+		text += missingVotersAdvice
 	}
 	return text
 }
+
+// missingVotersAdvice is the remedy for a lost quorum if the unreachable voters may or may not still exist.
+const missingVotersAdvice = `; if the missing voters are gone for good, see "dc_admin help recover"`
 
 // recoveryAdvice returns instructions for recovering a cluster that has permanently lost its quorum. The text is meant
 // to follow the description of the loss. It is "" if no reachable node has data to recover from.

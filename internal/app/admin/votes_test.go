@@ -28,17 +28,18 @@ func TestVotes(t *testing.T) {
 		want    string
 	}{
 		{[]raftstore.Member{up("n1"), down("n2"), down("n3"), nonvoter},
-			"1 of 3 voters responds (n1), but a quorum is 2; no response from n2, n3"},
+			"1 of 3 voters responds (n1), but a quorum is 2; no response from n2, n3" + missingVotersAdvice},
 		{[]raftstore.Member{up("n1"), up("n2"), down("n3")},
 			"2 of 3 voters respond (n1, n2), which is enough to elect a leader; no response from n3"},
 		{[]raftstore.Member{up("n1"), down("n2")}, "1 of 2 voters responds (n1), but a quorum " +
-			"is 2; no response from n2"},
+			"is 2; no response from n2" + missingVotersAdvice},
 		{[]raftstore.Member{up("n1"), up("n2"), up("n3")},
 			"3 of 3 voters respond (n1, n2, n3), which is enough to elect a leader"},
 		{[]raftstore.Member{up("n1"), up("n2"), wiped("n3")},
 			"2 of 3 voters respond (n1, n2), which is enough to elect a leader; n3 has lost its directory"},
 		{[]raftstore.Member{up("n1"), down("n2"), wiped("n3")},
-			"1 of 3 voters responds (n1), but a quorum is 2; no response from n2; n3 has lost its directory"},
+			"1 of 3 voters responds (n1), but a quorum is 2; no response from n2; n3 has lost its directory" +
+				missingVotersAdvice},
 		{[]raftstore.Member{best, wiped("n2"), wiped("n3")},
 			"1 of 3 voters responds (n1), but a quorum is 2; n2 and n3 have lost their directories, and with that a " +
 				"majority of the votes: no leader can be elected again. n1 has the sessions (8, up to log entry 40): " +
