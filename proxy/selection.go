@@ -351,6 +351,7 @@ func (p *Proxy) selectServer() (moved []*call) {
 	}
 	p.pruneRemoved()
 	p.chooseWitness()
+	p.reportLastServer(now)
 	return moved
 }
 

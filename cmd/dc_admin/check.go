@@ -34,8 +34,8 @@ problem and exits with status 1. It detects:
   a peer port without TLS
   a database that refuses writes, or soon will
 
-It also warns of what the clients of all nodes and their proxies suffer. These warnings alone leave
-the exit status 0:
+It also warns of what the clients of all nodes and their proxies suffer, and of what the next
+failure would cost. These warnings alone leave the exit status 0:
 
   keys, a cache's tags or TLS sessions that were evicted in the last ten minutes
   requests or connections that were refused in that time
@@ -44,13 +44,17 @@ the exit status 0:
   clients that ignored a refused SELECT in that time
   a client's or a CA's certificate that is about to expire
   a memory limit that is too low for -sessions
+  a cluster with only two voters
+  a member with a lower -sessions or -max-bytes than another
+  a proxy that can use only one of its servers
 
 With -alive or -ready it checks only this process, for container health checks.
 
 With -can-stop it waits up to -timeout until this node can stop without costing the quorum. Run it
 before you restart a node. It succeeds if the other voters that are ready form a quorum, if this
 node does not vote, or if the cluster has had no quorum for five seconds. It fails if this node's
-data files are missing.
+data files are missing. Without -terminating, it does not count voters with an expired certificate,
+and it waits while a proxy can use only this node.
 
 Add -terminating if the node will be stopped in any case, as in a Kubernetes preStop hook. The node
 then tells the other members so until it restarts. Terminating nodes stop in turn, or together if

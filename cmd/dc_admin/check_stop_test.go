@@ -8,19 +8,29 @@ import (
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/base/diskfault"
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
+// neededByProxy holds the statistics of a node that is a proxy's last server.
+var neededByProxy = &raftstore.Recent{Warnings: map[string][]string{symptom.KindLastServer: {"proxy web1: last node"}}}
+
 // membersIn returns the members n1, n2 and so on, with one member per word of states. A digit stands for a ready voter
-// that has been terminating since that second. The suffix "-lost" means that the member has lost its files.
+// that has been terminating since that second. A suffix adds a fault: "-lost" for lost files, "-expired" for an expired
+// certificate, and "-needed" for a proxy that can use no other node.
 func membersIn(states string) (members []raftstore.Member) {
 	for i, state := range strings.Fields(states) {
 		m := raftstore.Member{Name: "n" + string(rune('1'+i)), Voter: true, Role: raftstore.RoleFollower}
-		state, isLost := strings.CutSuffix(state, "-lost")
-		if isLost {
+		state, fault, _ := strings.Cut(state, "-")
+		switch fault {
+		case "lost":
 			m.Damage = diskfault.FilesLost
+		case "expired":
+			m.Certificate, m.Expires = m.Name, new(time.Unix(0, 0))
+		case "needed":
+			m.Recent = neededByProxy
 		}
 		switch state {
 		case "ready":
@@ -88,6 +98,16 @@ func TestJudgeStop(t *testing.T) {
 		"1-lost 2-lost 3-lost":          wait,
 		"1-lost":                        wait,
 		"3 2 1 ready ready":             wait,
+
+		"ready ready ready-expired":             wait,
+		"ready-expired ready ready":             stop,
+		"1-expired ready-expired ready-expired": stop,
+		"candidate-expired down down":           lost,
+		"ready-needed ready ready":              wait,
+		"nonvoter-needed ready ready":           wait,
+		"ready ready-needed ready":              stop,
+		"1-needed ready ready":                  stop,
+		"candidate-needed down down":            lost,
 	} {
 		verdict, got := judgeStop("n1", membersIn(states)), wait
 		if verdict.obstacle == "" {

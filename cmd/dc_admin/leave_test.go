@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
@@ -12,7 +13,7 @@ import (
 // TestLeave checks that leave does not ask for confirmation when there is no terminal.
 func TestLeave(t *testing.T) {
 	for _, args := range [][]string{{"leave"}, {"leave", "-yes"}} {
-		node := new(fakeNode)
+		node := healthyNode()
 		serve(t, node)
 		got := mustRun(t, args...)
 		if got != "This node has left its cluster, and is stopping.\n" || node.lastCall != "leave" {
@@ -45,6 +46,22 @@ func TestLeaveAsksForConfirmation(t *testing.T) {
 		if asked == test.yes {
 			t.Errorf("%+v: got %q", test, &notes)
 		}
+	}
+}
+
+func TestLeaveDoesNotStrandAProxy(t *testing.T) {
+	defer func(timeout time.Duration) { proxyRedialTimeout = timeout }(proxyRedialTimeout)
+	proxyRedialTimeout = 0
+	node := healthyNode()
+	node.status.Recent = neededByProxy
+	serve(t, node)
+	err := run(t.Context(), []string{"leave", "-yes"}, io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "proxy web1") || node.lastCall == "leave" {
+		t.Errorf("got the error %v and the call %q", err, node.lastCall)
+	}
+	mustRun(t, "leave", "-force")
+	if node.lastCall != "leave" {
+		t.Errorf("with -force, got the call %q", node.lastCall)
 	}
 }
 

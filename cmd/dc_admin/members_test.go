@@ -48,7 +48,8 @@ func TestNotReadyReasonIsShown(t *testing.T) {
 	const why = "catching up: 531 log entries to go"
 	node := &fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Voter: true},
 		members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleLeader},
-			{Name: "n2", Voter: true, Role: raftstore.RoleFollower, Lag: 531, Reason: why}}}
+			{Name: "n2", Voter: true, Role: raftstore.RoleFollower, Lag: 531, Reason: why},
+			{Name: "n3", Voter: true, Role: raftstore.RoleFollower}}}
 	serve(t, node)
 	if got := mustRun(t, "members"); !strings.HasSuffix(got, "\n\nn2: "+why+"\n") {
 		t.Error(got)

@@ -53,7 +53,7 @@ func TestUsageErrors(t *testing.T) {
 		"status now":            `"status" takes no arguments, but was given "now"`,
 		"members all":           `"members" takes no arguments, but was given "all"`,
 		"status -colour":        "unknown flag -colour",
-		"leave -force":          "-force applies only to remove, certs and redis",
+		"status -force":         "-force applies only to leave, remove, certs and redis",
 		"leave -discard":        "-discard applies only to join and restore",
 		"join a:1 -to wal":      "-to applies only to convert-log",
 		"status -timeout never": `-timeout takes a duration above 0 such as 2s or 500ms, not "never"`,

@@ -23,5 +23,5 @@ func (s *service) reportSymptoms() {
 		s.clients.Symptoms.CheckCA(source.CA())
 	}
 	s.clients.Symptoms.SetCondition(symptom.Symptom{Cause: symptom.Certificate, Expires: own.Until}, own.IsExpiring())
-	symptom.SetReport(s.proxy, symptom.EncodeReport(s.clients.Symptoms.List(), own))
+	symptom.SetReport(s.proxy, s.clients.Symptoms.List(), own)
 }

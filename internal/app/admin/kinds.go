@@ -25,8 +25,10 @@ const (
 	kindInsecure    = "insecure"
 	kindSeal        = "seal"
 	kindDisk        = "disk"
-	kindCapacity    = "capacity" // a database refuses writes or soon will, or the disks limit the store
-	kindLevel       = "level"    // an upgrade is unfinished, or a member is too old for the cluster's data format
+	kindCapacity    = "capacity"    // a database refuses writes or soon will, or the disks limit the store
+	kindLevel       = "level"       // an upgrade is unfinished, or a member is too old for the cluster's data format
+	kindRedundancy  = "redundancy"  // the cluster tolerates no failure, although no member is missing
+	kindLowerLimit  = "lower-limit" // a member would keep less data than another if it were the leader
 
 	// These kinds are diagnosed from load statistics. An Overview reports them, but the function Problems does not.
 	kindFailures       = "failures"
@@ -86,6 +88,7 @@ var kinds = []kind{
 	{name: symptom.KindSessionEviction},
 	{name: symptom.KindClientCertificate},
 	{name: symptom.KindMemoryLimit},
+	{name: symptom.KindLastServer},
 
 	// Causes of slow or refused requests.
 	{name: kindDisk, failsCheck: true},
@@ -98,6 +101,8 @@ var kinds = []kind{
 	{name: Eviction}, // A full cache serves as designed.
 
 	// Problems that do not affect clients yet.
+	{name: kindRedundancy},
+	{name: kindLowerLimit},
 	{name: kindClock, failsCheck: true},
 	{name: kindCertificate, failsCheck: true},
 	{name: kindLevel, failsCheck: true},

@@ -53,6 +53,7 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 				"writes level %d: it receives no updates until you upgrade it", m.ReadsLevel, written))
 		}
 	}
+	found = append(found, riskWarnings(members)...)
 	return append(found, clientProblems(s, members)...)
 }
 
@@ -120,7 +121,7 @@ func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Proble
 	if p.Certificate != "" && p.Expires != nil &&
 		time.Until(*p.Expires) < tlsconf.WarningPeriod(p.ValidFrom, *p.Expires) {
 		report := warn
-		if time.Now().After(*p.Expires) {
+		if HasExpiredCertificate(p) {
 			report = add
 		}
 		report(kindCertificate, "its certificate %s", Validity(*p.Expires))
@@ -143,6 +144,11 @@ func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Proble
 		warn(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
 	}
 	return found
+}
+
+// HasExpiredCertificate reports whether the certificate of the node p, or its CA, has expired.
+func HasExpiredCertificate(p raftstore.Process) bool {
+	return p.Certificate != "" && p.Expires != nil && time.Now().After(*p.Expires)
 }
 
 // orUnknown returns version, or "unknown" if it is empty. Older nodes do not report a version.

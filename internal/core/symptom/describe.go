@@ -59,6 +59,9 @@ func (s Symptom) describe() string {
 		return s.describeCertificate()
 	case ExpiringCA:
 		return s.describeCA()
+	case LastServer:
+		return "it can use only one node of its -server list, and fails if that node stops; update the list, or run " +
+			"dc_admin check on the proxy to see what is wrong with the others"
 	case LowMemory:
 		return s.Detail
 	}

@@ -27,9 +27,10 @@ type Report struct {
 // EmptyReport is the encoded report that a server assumes for a new connection.
 const EmptyReport = ReportPrefix + "{}"
 
-// SetReport makes a *proxy.Proxy send an encoded report to all its servers, now and after reconnecting. Package proxy
-// sets this variable, because a method would become part of its public API.
-var SetReport func(proxy any, report string)
+// SetReport makes a *proxy.Proxy report the symptoms in list and its own certificate to all its servers, now and after
+// reconnecting. The proxy adds [LastServer] by itself. Package proxy sets this variable, because a method would become
+// part of its public API.
+var SetReport func(proxy any, list []Symptom, own Validity)
 
 // EncodeReport returns the session ID that reports the symptoms in list, and the proxy's own certificate.
 func EncodeReport(list []Symptom, own Validity) string {

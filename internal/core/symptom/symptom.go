@@ -35,6 +35,7 @@ const (
 	Certificate     Cause = "certificate"
 	ExpiringCA      Cause = "ca"
 	LowMemory       Cause = "memory"
+	LastServer      Cause = "last-server"
 )
 
 // These are the kinds of problem (loadstats.Problem.Kind) as which symptoms are reported. They appear in JSON output
@@ -48,11 +49,12 @@ const (
 	KindSessionEviction    = "session-eviction"
 	KindClientCertificate  = "client-certificate"
 	KindMemoryLimit        = "memory-limit"
+	KindLastServer         = "last-server"
 )
 
 // Kinds lists all kinds, the most urgent first.
 var Kinds = []string{KindFailedRequests, KindRefusedConnections, KindRefusedRequests, KindOverload, KindDisconnected,
-	KindSessionEviction, KindClientCertificate, KindMemoryLimit}
+	KindSessionEviction, KindClientCertificate, KindMemoryLimit, KindLastServer}
 
 // repeatedly is the number of events that tells an application from a person who tries a command by hand.
 const repeatedly = 5
@@ -88,6 +90,7 @@ var rules = map[Cause]rule{
 	Certificate:     {kind: KindClientCertificate},
 	ExpiringCA:      {kind: KindClientCertificate},
 	LowMemory:       {kind: KindMemoryLimit, nodeOnly: true},
+	LastServer:      {kind: KindLastServer},
 }
 
 // These are the values of Symptom.Protocol. The metrics use the same names.

@@ -155,7 +155,7 @@ func TestEveryCauseHasItsOwnDescription(t *testing.T) {
 	seen := make(map[string]bool)
 	for cause := range rules {
 		s := Symptom{Cause: cause, Protocol: Redis, Detail: "detail"}
-		if seen[s.String()] || !IsKind(s.Kind()) {
+		if seen[s.String()] || !slices.Contains(Kinds, s.Kind()) {
 			t.Errorf("%s has the kind %q and the description %q", cause, s.Kind(), s)
 		}
 		seen[s.String()] = true

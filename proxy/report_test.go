@@ -1,0 +1,77 @@
+package proxy_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/wire"
+)
+
+// openReporting opens a proxy that sends reports. The returned function checks, without letting any time pass, whether
+// the first server has been told that it is the proxy's last.
+func (w *testEnv) openReporting() (wantLast func(bool)) {
+	var isLast atomic.Bool
+	w.servers[0].set(func(_ wire.Op, id []byte) action {
+		if report, ok := strings.CutPrefix(string(id), symptom.ReportPrefix); ok {
+			isLast.Store(strings.Contains(report, string(symptom.LastServer)))
+		}
+		return reject(wire.NotOK)
+	})
+	w.open(proxy.Config{})
+	symptom.SetReport(w.Proxy, nil, symptom.Validity{})
+	time.Sleep(time.Minute)
+	return func(want bool) {
+		w.t.Helper()
+		synctest.Wait()
+		if got := isLast.Load(); got != want {
+			w.t.Errorf("the first server is reported as the last: %v, want %v", got, want)
+		}
+	}
+}
+
+func TestLastServerIsReported(t *testing.T) {
+	three := []clusterid.Info{ours, ours, ours}
+	for name, lose := range map[string]func(*fakeServer){
+		"a node stops":  (*fakeServer).stop,
+		"a node leaves": (*fakeServer).sayFarewell,
+	} {
+		withClusters(t, name, three, func(w *testEnv) {
+			wantLast := w.openReporting()
+			w.servers[1].stop()
+			wantLast(false)
+			lose(w.servers[2])
+			wantLast(true)
+			w.servers[1].start()
+			time.Sleep(proxy.DefaultRetry)
+			wantLast(false)
+		})
+	}
+	withClusters(t, "a rolling restart", three, func(w *testEnv) {
+		wantLast := w.openReporting()
+		w.servers[1].stop()
+		time.Sleep(time.Minute)
+		w.servers[1].start()
+		w.servers[2].stop()
+		wantLast(false)
+	})
+	withClusters(t, "a foreign server", []clusterid.Info{ours, ours, theirs}, func(w *testEnv) {
+		wantLast := w.openReporting()
+		w.servers[1].stop()
+		wantLast(true)
+	})
+	withClusters(t, "one address", three[:1], func(w *testEnv) {
+		wantLast := w.openReporting()
+		wantLast(false)
+	})
+	withClusters(t, "standalone nodes", []clusterid.Info{standalone(7), standalone(8)}, func(w *testEnv) {
+		wantLast := w.openReporting()
+		w.servers[1].stop()
+		wantLast(false)
+	})
+}
