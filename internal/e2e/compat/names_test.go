@@ -18,8 +18,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/client"
 )
 
@@ -32,6 +34,22 @@ func TestNames(t *testing.T) {
 	bin, err := testutil.Programs(t.TempDir(), "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
 	testutil.OK(t, err)
 	compareWithReleases(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
+}
+
+// A recorded name that only some runs show would make TestNames fail by chance.
+func TestNamesDoNotDependOnLoad(t *testing.T) {
+	fieldsOf := func(recent raftstore.Recent) []string {
+		text, err := json.Marshal(raftstore.Process{Recent: &recent})
+		testutil.OK(t, err)
+		n := &nameCollector{t: t, known: map[string]bool{}}
+		n.addJSONFields("status", string(text))
+		return slices.Sorted(maps.Keys(n.known))
+	}
+	idle := fieldsOf(raftstore.Recent{Memory: 1})
+	busy := fieldsOf(raftstore.Recent{Memory: 1, LogSync: 1, Busy: 1, Slowest: []loadstats.Slow{{Took: 1}}})
+	if !slices.Equal(idle, busy) || !slices.Contains(idle, "status: field recent.p99_seconds") {
+		t.Errorf("an idle node has the fields\n%q\nand a busy node\n%q", idle, busy)
+	}
 }
 
 // eventAlias matches the aliases of types of package wire that the signatures of version 0.3.0 use. A signature with
@@ -272,10 +290,18 @@ func (n *nameCollector) addJSONFields(of, text string) {
 	}
 }
 
+// steadyRecentFields lists the fields of the JSON object "recent" that a daemon always reports. The other fields appear
+// only after some activity in the last seconds, so they are not recorded.
+var steadyRecentFields = []string{"connections", "failures_per_second", "hits_per_second", "memory_bytes",
+	"misses_per_second", "p50_seconds", "p99_seconds", "requests_per_second"}
+
 func (n *nameCollector) walk(at string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for name, inner := range value {
+			if strings.HasSuffix(at, "recent.") && !slices.Contains(steadyRecentFields, name) {
+				continue
+			}
 			n.add("%s%s", at, name)
 			n.walk(at+name+".", inner)
 		}
