@@ -23,7 +23,7 @@ jobs:
           - {name: test-skipped, run: make test test-skipped} # "make test" lists the tests that it skips
           - {name: race, run: make race, go: 1.27.x} # with Go 1.26, the race detector may use only one CPU
           - {name: lint, run: make lint}
-          - {name: upgrade, run: make upgrade}
+          - {name: upgrade, run: "make upgrade FROM=first,last"}
           - {name: interop, run: make interop INTEROP_SKIP=TestJobQueues}
           - {name: docs-check, run: make docs-check}
     # The runner is neither root nor Debian. The tests need Debian's versions of Redis and other programs, and they

@@ -21,6 +21,9 @@ import (
 const (
 	apiFile = "api"
 	module  = "github.com/distcache/distcache"
+
+	// baselineCommit is version 0.5.0, whose API bounds the internal names that programs may reach.
+	baselineCommit = "3c4219ba"
 )
 
 // documentedField matches the fields of the types that the Go guide uses, as raftstore.Limit and raftstore.Databases.
@@ -41,7 +44,7 @@ func TestAPI(t *testing.T) {
 	now := apiOf(t, testutil.SourcePath("."))
 	compareWithReleases(t, apiFile, now)
 
-	text, err := os.ReadFile(filepath.Join("testdata", fifth, apiFile))
+	text, err := os.ReadFile(filepath.Join("testdata", baselineCommit, apiFile))
 	testutil.OK(t, err)
 	released := strings.Split(string(text), "\n")
 	for _, line := range now {

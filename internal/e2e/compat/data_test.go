@@ -31,7 +31,7 @@ func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive st
 		name, _ := filepath.Rel("testdata", archive)
 		t.Run(strings.TrimSuffix(name, ".tar.bz2"), func(t *testing.T) {
 			commit := filepath.Dir(name)
-			if commit != first && commit != releases.Last().Commit {
+			if commit != releases.First().Commit && commit != releases.Last().Commit {
 				testutil.Large(t)
 			}
 			t.Parallel()

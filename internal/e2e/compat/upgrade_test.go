@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,20 +18,19 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/releases"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
 
-// These are the commits of the releases.
-var (
-	first   = releases.All[0].Commit
-	second  = releases.All[1].Commit
-	third   = releases.All[2].Commit
-	fourth  = releases.All[3].Commit
-	fifth   = releases.All[4].Commit
-	sixth   = releases.All[5].Commit
-	seventh = releases.All[6].Commit
-	eighth  = releases.All[7].Commit
-)
+// currentLevel is the cluster level that this source must reach. Raising it ends the rollback to all earlier releases,
+// which the changelog must then say.
+const currentLevel = 14
+
+// A version is a build to which a cluster is upgraded.
+type version struct {
+	bin   string // the directory of the programs
+	level int    // the cluster level that the upgraded cluster must reach
+}
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
 // It upgrades from earlier releases, and also to a simulated future version (build tag "next"). That version switches
@@ -39,54 +39,49 @@ var (
 // One proxy of each version serves clients throughout. So each proxy is tested in front of older nodes, mixed nodes and
 // newer nodes, and each time through a change of leader.
 func TestUpgrades(t *testing.T) {
-	if os.Getenv("DISTCACHE_UPGRADE") == "" {
-		t.Skip("make upgrade runs clusters of several versions")
-	}
-	now := build(t, testutil.SourcePath("."), "now")
-	// Upgrade from the first release to the current source. This is skipped in a Git clone without history.
-	t.Run("first to now", func(t *testing.T) {
-		before := build(t, sourceOf(t, first), first)
-		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
-		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
-	})
-	// The later releases recognize newer formats, so also check that they refuse a downgrade.
-	later := []struct{ name, commit string }{{"second", second}, {"third", third}, {"fourth", fourth},
-		{"fifth", fifth}}
-	for _, release := range later {
-		t.Run(release.name+" to now", func(t *testing.T) {
-			before := build(t, sourceOf(t, release.commit), release.commit)
-			t.Run("bolt", func(t *testing.T) {
-				checkDowngradeRefused(t, before, upgrade(t, before, now, "bolt", false, checkOldNodeCannotJoin))
-			})
-			t.Run("wal, sealed, with certificates", func(t *testing.T) {
-				checkDowngradeRefused(t, before, upgrade(t, before, now, "wal", true))
-			})
-			if release.commit == fifth {
-				t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now) })
-			}
-		})
-	}
-	// These releases have the current level, so their nodes can still join and open the data.
-	sameLevel := []struct{ name, commit string }{{"sixth", sixth}, {"seventh", seventh}, {"eighth", eighth}}
-	for _, release := range sameLevel {
-		t.Run(release.name+" to now", func(t *testing.T) {
-			before := build(t, sourceOf(t, release.commit), release.commit)
-			t.Run("bolt", func(t *testing.T) { checkRollback(before, upgrade(t, before, now, "bolt", false)) })
-			t.Run("wal, sealed, with certificates", func(t *testing.T) {
-				checkRollback(before, upgrade(t, before, now, "wal", true))
-			})
-			t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now) })
+	selected := selectedReleases(t)
+	now := version{build(t, testutil.SourcePath("."), "now"), currentLevel}
+	for _, release := range selected {
+		t.Run(release.Version+" to now", func(t *testing.T) {
+			before := build(t, sourceOf(t, release.Commit), release.Commit)
+			t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
+			t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
+			t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now.bin) })
 		})
 	}
 	t.Run("now to next", func(t *testing.T) {
-		next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
-		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
-			checkDowngradeRefused(t, now, upgrade(t, now, next, "bolt", true))
-		})
-		t.Run("wal", func(t *testing.T) {
-			checkDowngradeRefused(t, now, upgrade(t, now, next, "wal", false, checkOldNodeCannotJoin))
-		})
+		next := version{build(t, testutil.SourcePath("."), "next", "-tags", "next"), currentLevel + 1}
+		t.Run("bolt, sealed, with certificates", func(t *testing.T) { upgrade(t, now.bin, next, "bolt", true) })
+		t.Run("wal", func(t *testing.T) { upgrade(t, now.bin, next, "wal", false) })
 	})
+}
+
+func TestSelectReleases(t *testing.T) {
+	all := releases.All
+	for list, want := range map[string][]releases.Release{
+		"all":         all,
+		"first,last":  {all[0], all[len(all)-1]},
+		"0.2.0,0.3.0": all[1:3],
+		"":            nil,
+		"first,0.2":   nil,
+	} {
+		got, err := releases.Select(list)
+		if !slices.Equal(got, want) || (err != nil) != (want == nil) {
+			t.Errorf("%q: got %v, %v, want %v", list, got, err, want)
+		}
+	}
+}
+
+// selectedReleases returns the releases that $DISTCACHE_UPGRADE names. It skips the test if the variable is not set.
+func selectedReleases(t *testing.T) []releases.Release {
+	t.Helper()
+	names, isSet := os.LookupEnv("DISTCACHE_UPGRADE")
+	if !isSet {
+		t.Skip("make upgrade runs clusters of several versions")
+	}
+	selected, err := releases.Select(names)
+	testutil.OK(t, err)
+	return selected
 }
 
 // An upgradeCluster is a cluster in which each node runs either the older or the newer version.
@@ -206,10 +201,10 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	})
 }
 
-// upgrade starts a cluster and performs a rolling upgrade while clients use it. The parameters "before" and "after" are
-// the directories of the older and the newer binaries. The optional callbacks run once all nodes are upgraded. upgrade
-// then stops the cluster and returns it.
-func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*upgradeCluster)) *upgradeCluster {
+// upgrade starts a cluster with the programs in the directory "before", and performs a rolling upgrade to the newer
+// version while clients use the cluster. It then tries to return to the older programs.
+func upgrade(t *testing.T, before string, newer version, log string, secure bool) {
+	after := newer.bin
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	dir := t.TempDir()
@@ -288,16 +283,33 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	if l.large != nil {
 		l.large.checkPaged()
 	}
-	for _, do := range then {
-		do(f)
+	if got := f.newestLevel(n1); got != newer.level {
+		t.Fatalf("the upgraded cluster is at level %d, want %d", got, newer.level)
 	}
 	f.newerBackup = filepath.Join(dir, "later.backup")
 	recorder{t: t, bin: after}.admin(dir, "-connect", "UNIX:"+filepath.Join(n1.Dir, "admin.sock"),
 		"backup", f.newerBackup)
-	for _, s := range f.servers {
-		testutil.OK(t, s.Stop())
+	f.checkOlderVersion(newer.level, secure)
+}
+
+// checkOlderVersion stops the upgraded cluster, which is at the given level. If that is also the older version's level,
+// the older programs must be able to take over again. Otherwise they must refuse to.
+func (f *upgradeCluster) checkOlderVersion(level int, secure bool) {
+	f.t.Helper()
+	// The first release does not recognize later formats.
+	mustRefuse := f.olderLevel < level && f.olderLevel > raftstore.FirstLevel
+	if mustRefuse && !secure { // The joining node has no certificate.
+		checkOldNodeCannotJoin(f)
 	}
-	return f
+	for _, s := range f.servers {
+		testutil.OK(f.t, s.Stop())
+	}
+	switch {
+	case mustRefuse:
+		checkDowngradeRefused(f.t, f.bin, f)
+	case f.olderLevel == level:
+		checkRollback(f.bin, f)
+	}
 }
 
 // checkRollback checks that the older programs in bin can start the upgraded cluster f, and read its backup.

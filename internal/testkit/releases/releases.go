@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 const module = "github.com/distcache/distcache"
@@ -30,8 +31,28 @@ var All = []Release{
 	{"0.9.0", "94437593"},
 }
 
+// First returns the oldest release.
+func First() Release { return All[0] }
+
 // Last returns the newest release.
 func Last() Release { return All[len(All)-1] }
+
+// Select returns the releases in a comma-separated list of version numbers and the words "first", "last" and "all".
+func Select(list string) ([]Release, error) {
+	byName := map[string][]Release{"first": {First()}, "last": {Last()}, "all": All}
+	for _, release := range All {
+		byName[release.Version] = []Release{release}
+	}
+	var selected []Release
+	for name := range strings.SplitSeq(list, ",") {
+		if byName[name] == nil {
+			return nil, fmt.Errorf("unknown release %q: use first, last, all, or a number from %s to %s",
+				name, First().Version, Last().Version)
+		}
+		selected = append(selected, byName[name]...)
+	}
+	return selected, nil
+}
 
 // ErrNoCommit means that a commit is not available, for example in a shallow clone or in a source archive.
 var ErrNoCommit = errors.New("cannot find the commit")
