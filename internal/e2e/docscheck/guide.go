@@ -18,7 +18,10 @@
 //
 //	<!-- $ rm -r d3 -->
 //
-// Such a command may also be "stop", "crash" or "again", followed by words that identify daemons by their command
+// Readers do not see comments. So a comment may only do what the visible text asks for or assumes, wait, verify a
+// result, or clean up.
+//
+// A hidden command may also be "stop", "crash" or "again", followed by words that identify daemons by their command
 // lines, such as their data directories. These commands stop, kill or restart the daemons. The scripts in
 // testdata/bin are available as commands too, and $LOG names the output of the latest daemon.
 //

@@ -28,8 +28,8 @@ func TestGuides(t *testing.T) {
 	testutil.OK(t, err)
 	guides = append(guides, nested...)
 	bin := t.TempDir()
-	release := "-X github.com/distcache/distcache/internal/app/config.release=" + version
-	build := exec.Command("go", "build", "-ldflags", release, "-o", bin, testutil.SourcePath("cmd/..."),
+	ldflags := "-w -X github.com/distcache/distcache/internal/app/config.release=" + version
+	build := exec.Command("go", "build", "-ldflags", ldflags, "-o", bin, testutil.SourcePath("cmd/..."),
 		testutil.SourcePath("internal/e2e/demo"))
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
