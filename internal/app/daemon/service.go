@@ -3,8 +3,8 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
-	"os"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -49,14 +49,33 @@ func NewService(p *Process) *Service {
 // the clients. The parameter flag names the flag that supplied the addresses, such as "-listen".
 func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses []wire.Address) error {
 	for _, at := range addresses {
+		isInherited := at.Network() == "fd"
 		l, err := s.process.Listen(ctx, at)
 		if err != nil {
+			if isInherited {
+				err = config.Hint(err, "Under systemd, FD:3 is the socket unit's first ListenStream, FD:4 its second, "+
+					"and so on. Restart the socket unit after you add one.")
+			}
 			return config.CannotListen(flag, at, err)
 		}
 		s.clients = append(s.clients, clientListener{l, flag, at})
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
+		if isInherited {
+			warnIfExposed(s.process.Log, flag, l.Addr())
+		}
 	}
 	return nil
+}
+
+// warnIfExposed logs a warning if other machines can reach an inherited socket with the local address bound. The
+// programs check all other addresses together with their settings.
+func warnIfExposed(log *slog.Logger, flag string, bound net.Addr) {
+	if bound.Network() != "tcp" {
+		return
+	}
+	if at, err := config.ParseAddress(bound.String()); err == nil {
+		config.WarnPlain(log, flag, []wire.Address{at})
+	}
 }
 
 // ListenUDP opens a UDP socket on the host and port of at. The caller must close it.
@@ -82,8 +101,8 @@ func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire
 			return explain(at, err)
 		}
 		s.admins = append(s.admins, l)
-		if file, err := os.Lstat(at.Path()); err == nil {
-			s.sockets = append(s.sockets, &adminSocket{at: at, original: file})
+		if socket := newAdminSocket(at); socket != nil {
+			s.sockets = append(s.sockets, socket)
 		}
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
 	}
@@ -210,4 +229,9 @@ func (s *Service) CloseAll() {
 	}
 	s.endWatch()
 	s.wg.Wait()
+	for _, socket := range s.sockets {
+		if socket.dir != nil {
+			socket.dir.Close()
+		}
+	}
 }

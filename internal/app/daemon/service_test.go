@@ -1,0 +1,51 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+)
+
+func TestWarningAboutInheritedPort(t *testing.T) {
+	for host, want := range map[string]bool{"": true, "127.0.0.1": false} {
+		var log strings.Builder
+		s := NewService(&Process{Log: slog.New(slog.NewTextHandler(&log, nil))})
+		testutil.OK(t, s.ListenClients(t.Context(), "clients", "-redis", []wire.Address{inheritPort(t, host)}))
+		s.CloseAll()
+		if warned := strings.Contains(log.String(), "unencrypted"); warned != want {
+			t.Errorf("host %q: got the log %q, want a warning: %v", host, &log, want)
+		}
+	}
+}
+
+// inheritPort returns the FD: address of a new listener on host.
+func inheritPort(t *testing.T, host string) wire.Address {
+	t.Helper()
+	l, err := net.Listen("tcp", host+":0")
+	testutil.OK(t, err)
+	defer l.Close()
+	file, err := l.(*net.TCPListener).File()
+	testutil.OK(t, err)
+	defer file.Close()
+	fd, err := syscall.Dup(int(file.Fd()))
+	testutil.OK(t, err)
+	return testutil.Address(t, fmt.Sprint("FD:", fd))
+}
+
+func TestMissingDescriptor(t *testing.T) {
+	s := NewService(&Process{})
+	defer s.CloseAll()
+	err := s.ListenClients(t.Context(), "clients", "-redis", []wire.Address{testutil.Address(t, "FD:987654")})
+	hint, ok := errors.AsType[*config.HintError](err)
+	if !ok || !strings.Contains(hint.Hint, "ListenStream") {
+		t.Errorf("got %v, want advice about the socket unit", err)
+	}
+}
