@@ -154,6 +154,9 @@ func (p *Process) ListenPrivate(ctx context.Context, at wire.Address) (net.Liste
 }
 
 func (p *Process) listen(ctx context.Context, at wire.Address, a access) (net.Listener, error) {
+	if err := checkInherited(at); err != nil {
+		return nil, err
+	}
 	at, err := p.resolve(ctx, at)
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"runtime/debug"
 	"sync"
@@ -49,33 +48,17 @@ func NewService(p *Process) *Service {
 // the clients. The parameter flag names the flag that supplied the addresses, such as "-listen".
 func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses []wire.Address) error {
 	for _, at := range addresses {
-		isInherited := at.Network() == "fd"
 		l, err := s.process.Listen(ctx, at)
 		if err != nil {
-			if isInherited {
-				err = config.Hint(err, "Under systemd, FD:3 is the socket unit's first ListenStream, FD:4 its second, "+
-					"and so on. Restart the socket unit after you add one.")
-			}
 			return config.CannotListen(flag, at, err)
 		}
 		s.clients = append(s.clients, clientListener{l, flag, at})
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
-		if isInherited {
+		if at.Network() == "fd" {
 			warnIfExposed(s.process.Log, flag, l.Addr())
 		}
 	}
 	return nil
-}
-
-// warnIfExposed logs a warning if other machines can reach an inherited socket with the local address bound. The
-// programs check all other addresses together with their settings.
-func warnIfExposed(log *slog.Logger, flag string, bound net.Addr) {
-	if bound.Network() != "tcp" {
-		return
-	}
-	if at, err := config.ParseAddress(bound.String()); err == nil {
-		config.WarnPlain(log, flag, []wire.Address{at})
-	}
 }
 
 // ListenUDP opens a UDP socket on the host and port of at. The caller must close it.

@@ -20,7 +20,10 @@ func EndsWithInheritedConnection(t *testing.T, start func(listen string) *Daemon
 	f.Close()
 	OK(t, err)
 	defer ours.Close()
-	d := start(fmt.Sprint("FD:", pair[1]))
+	inherited, err := syscall.Dup(pair[1]) // Like an inherited descriptor, the copy is not close-on-exec.
+	syscall.Close(pair[1])
+	OK(t, err)
+	d := start(fmt.Sprint("FD:", inherited))
 	if _, err := Exchange(ours, wire.OpGet, []byte("x")); err != nil {
 		t.Fatal(err)
 	}

@@ -26,26 +26,32 @@ func TestWarningAboutInheritedPort(t *testing.T) {
 	}
 }
 
-// inheritPort returns the FD: address of a new listener on host.
-func inheritPort(t *testing.T, host string) wire.Address {
+// ownPort returns the descriptor of a new listener on host.
+func ownPort(t *testing.T, host string) int {
 	t.Helper()
 	l, err := net.Listen("tcp", host+":0")
 	testutil.OK(t, err)
 	defer l.Close()
 	file, err := l.(*net.TCPListener).File()
 	testutil.OK(t, err)
-	defer file.Close()
-	fd, err := syscall.Dup(int(file.Fd()))
+	t.Cleanup(func() { file.Close() })
+	return int(file.Fd())
+}
+
+// inheritPort returns the FD: address of a new listener on host, as a parent process would pass it.
+func inheritPort(t *testing.T, host string) wire.Address {
+	t.Helper()
+	fd, err := syscall.Dup(ownPort(t, host))
 	testutil.OK(t, err)
 	return testutil.Address(t, fmt.Sprint("FD:", fd))
 }
 
-func TestMissingDescriptor(t *testing.T) {
-	s := NewService(&Process{})
-	defer s.CloseAll()
-	err := s.ListenClients(t.Context(), "clients", "-redis", []wire.Address{testutil.Address(t, "FD:987654")})
-	hint, ok := errors.AsType[*config.HintError](err)
-	if !ok || !strings.Contains(hint.Hint, "ListenStream") {
-		t.Errorf("got %v, want advice about the socket unit", err)
+func TestDescriptorThatWasNotPassed(t *testing.T) {
+	for _, fd := range []int{ownPort(t, "127.0.0.1"), 987654} {
+		_, err := new(Process).Listen(t.Context(), testutil.Address(t, fmt.Sprint("FD:", fd)))
+		hint, ok := errors.AsType[*config.HintError](err)
+		if !ok || !strings.Contains(hint.Hint, "ListenStream") {
+			t.Errorf("descriptor %d: got %v, want advice about the socket unit", fd, err)
+		}
 	}
 }
