@@ -225,6 +225,9 @@ func TestRequiredSettings(t *testing.T) {
 		{"dc_server.service", "ExecReload", "-HUP", "systemctl reload fails"},
 		{"dc_client.service", "ExecReload", "-HUP", "systemctl reload fails"},
 		{"dc_server.service", "RestrictAddressFamilies", "AF_NETLINK", "the node cannot check its certificate's hosts"},
+		{"dc_client.service", "Before", "nginx.service", "nginx can start before its ticket keys exist"},
+		{"dc_client.service", "Before", "apache2.service", "httpd can start before its ticket keys exist"},
+		{"dc_client.service", "Before", "haproxy.service", "HAProxy can start before its ticket keys exist"},
 		{"dc_client.socket", "FlushPending", "yes", "clients hang while the proxy cannot start"},
 	} {
 		if !slices.Contains(strings.Fields(strings.Join(settings(t, c.unit, c.key), " ")), c.word) {
