@@ -26,7 +26,7 @@ const (
 	activeUsers = 5
 )
 
-// TestPHPInAFlood sets up a PHP site with the commands and settings of docs/web-sessions.md. Bots then create twice as
+// TestPHPInAFlood sets up a PHP site with the limits and settings that the guides give. Bots then create twice as
 // many sessions as the cluster holds, and the leader is killed while the cluster is full. No request may fail, no
 // active user may lose the login or an update, and new logins and jobs must be accepted throughout.
 func TestPHPInAFlood(t *testing.T) {
@@ -86,10 +86,8 @@ type guideSite struct {
 // newGuideSite sets up a site as the guide says. handler is PHP's session.save_handler.
 func newGuideSite(t *testing.T, handler string) *guideSite {
 	site := &guideSite{testCluster: newLimitedCluster(t, floodLimit)}
-	for _, guide := range []string{"web-sessions.md", "queues.md"} {
-		for _, args := range limitCommands(t, readGuide(t, guide)) {
-			site.admin(t, args...)
-		}
+	for _, guide := range []string{"capacity.md", "queues.md"} {
+		site.admin(t, limitCommand(t, guide)...)
 	}
 	for i, at := range site.places {
 		ini := guidePHPSettings(t, handler, at)
@@ -100,21 +98,18 @@ func newGuideSite(t *testing.T, handler string) *guideSite {
 	return site
 }
 
-// limitCommands returns the arguments of the dc_admin limit commands that the guide shows as blocks, scaled down.
-func limitCommands(t *testing.T, guide string) (commands [][]string) {
-	for _, match := range regexp.MustCompile(`(?m)^    dc_admin (limit [^#\n]*)`).FindAllStringSubmatch(guide, -1) {
-		args := strings.Fields(match[1])
-		if i := slices.Index(args, "-max-keys"); i >= 0 {
-			keys, err := strconv.Atoi(args[i+1])
-			testutil.OK(t, err)
-			args[i+1] = strconv.Itoa(keys / guideScale)
-		}
-		commands = append(commands, args)
+// limitCommand returns the arguments of the guide's first command that limits a database's keys, scaled down.
+func limitCommand(t *testing.T, guide string) []string {
+	match := regexp.MustCompile(`dc_admin (limit \d+ -max-keys [-\w ]+)`).FindStringSubmatch(readGuide(t, guide))
+	if match == nil {
+		t.Fatalf("%s sets no limit", guide)
 	}
-	if len(commands) == 0 {
-		t.Fatal("the guide sets no limits")
-	}
-	return commands
+	args := strings.Fields(match[1])
+	i := slices.Index(args, "-max-keys") + 1
+	keys, err := strconv.Atoi(args[i])
+	testutil.OK(t, err)
+	args[i] = strconv.Itoa(keys / guideScale)
+	return args
 }
 
 // admin runs dc_admin on the leader, and returns its output.

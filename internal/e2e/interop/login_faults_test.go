@@ -56,40 +56,40 @@ var loginFaults = []loginFault{
 	}},
 }
 
-// TestBrowsersStayLoggedIn checks that no fault logs a user out of a site that has the settings of
-// docs/web-sessions.md. As a control, the same sites without those settings must lose their users.
+// TestBrowsersStayLoggedIn checks that the settings of docs/web-sessions.md do no harm to a running site, and that no
+// fault then logs a user out. As a control, the same sites without those settings must lose their users.
 func TestBrowsersStayLoggedIn(t *testing.T) {
 	needs(t)
 	t.Parallel()
 	f := newTestCluster(t, 3, 1)
-	users, controls := startLoginSites(t, f.places[0])
+	sites := startLoginSites(t, f.places[0])
+	t.Run("a running site adopts the settings", func(t *testing.T) { forEachSite(t, sites, checkAdoption) })
+	var users, controls []*loginUser
+	for _, site := range sites {
+		users = append(users, site.newUser())
+		if site.losesLogins {
+			controls = append(controls, site.newControlUser())
+		}
+		if site.awaitsProxy {
+			t.Run(site.name+" waits for its proxy", func(t *testing.T) { checkQuickRestart(t, f, site.newUser()) })
+		}
+	}
 	for _, fault := range loginFaults {
 		t.Run(fault.name, func(t *testing.T) { fault.check(t, f, users, controls) })
 	}
-	t.Run("one request fails", func(t *testing.T) {
-		testutil.OK(t, f.proxies[0].Stop())
-		checkSingleFailures(t, f.places[0], users)
-	})
+	testutil.OK(t, f.proxies[0].Stop())
+	t.Run("one request fails", func(t *testing.T) { checkSingleFailures(t, f.places[0], users) })
+	t.Run("all writes fail", func(t *testing.T) { checkFailingWrites(t, f.places[0], users) })
 }
 
-// startLoginSites starts the installed sites and their controls, and returns one user for each.
-func startLoginSites(t *testing.T, at endpoints) (users, controls []*loginUser) {
-	for _, site := range loginSites() {
-		installed := false
-		t.Run(site.name+" is installed", func(t *testing.T) {
-			needs(t, site.needs...)
-			installed = true
-		})
-		if !installed {
-			continue
-		}
-		users = append(users, &loginUser{site: site.name, url: site.start(t, at)})
-		if site.hasControl {
-			url := site.start(t, at, "CONTROL="+at.redis)
-			controls = append(controls, &loginUser{site: site.name + " without the settings", url: url})
-		}
-	}
-	return users, controls
+// checkQuickRestart checks that a page succeeds although it is requested while the proxy is down.
+func checkQuickRestart(t *testing.T, f *testCluster, user *loginUser) {
+	user.logIn(t)
+	testutil.OK(t, f.proxies[0].Stop())
+	var page sync.WaitGroup
+	defer page.Wait()
+	page.Go(func() { user.expectPage(t, "a page in the restart", user.url, memberPage) })
+	testutil.OK(t, f.proxies[0].Start())
 }
 
 func (fault loginFault) check(t *testing.T, f *testCluster, users, controls []*loginUser) {
@@ -128,22 +128,12 @@ func (fault loginFault) check(t *testing.T, f *testCluster, users, controls []*l
 // page. It serves the endpoints at in place of the proxy.
 func checkSingleFailures(t *testing.T, at endpoints, users []*loginUser) {
 	var untilFailure atomic.Int64
-	remote := fronttest.NewRemote(t)
-	remote.Before = func(bool) error {
+	serveFailingStore(t, at, func(bool) error {
 		if untilFailure.Add(-1) == 0 {
 			return wire.Disconnected
 		}
 		return nil
-	}
-	redis, err := resp.New(resp.Config{Store: remote})
-	testutil.OK(t, err)
-	memcached, err := memcache.New(memcache.Config{Store: remote})
-	testutil.OK(t, err)
-	for address, server := range map[string]fronttest.Server{at.redis: redis, at.memcached: memcached} {
-		l, err := net.Listen("tcp", address)
-		testutil.OK(t, err)
-		testutil.Serve(t, l, server)
-	}
+	})
 	for _, user := range users {
 		for request := int64(1); ; request++ {
 			user.logIn(t)
@@ -156,6 +146,48 @@ func checkSingleFailures(t *testing.T, at endpoints, users []*loginUser) {
 				t.Errorf("%s has logged its user out after request %d failed", user.site, request)
 			}
 		}
+	}
+}
+
+// checkFailingWrites checks that a page does not take failed writes for a busy lock, and keep its worker for the whole
+// wait. Only the writes fail in a full cluster, or if an outage begins after the page's first read.
+func checkFailingWrites(t *testing.T, at endpoints, users []*loginUser) {
+	const maxAttempts = 250
+	var failing atomic.Bool
+	var attempts atomic.Int64
+	serveFailingStore(t, at, func(write bool) error {
+		if write && failing.Load() {
+			attempts.Add(1)
+			return wire.Disconnected
+		}
+		return nil
+	})
+	for _, user := range users {
+		user.logIn(t)
+		failing.Store(true)
+		user.load()
+		failing.Store(false)
+		if n := attempts.Swap(0); n > maxAttempts {
+			t.Errorf("a page of %s has tried %d writes, want at most %d", user.site, n, maxAttempts)
+		}
+		if !user.isLoggedIn(t) {
+			t.Errorf("%s has logged its user out", user.site)
+		}
+	}
+}
+
+// serveFailingStore serves the endpoints at until the test ends. A request fails if before returns an error.
+func serveFailingStore(t *testing.T, at endpoints, before func(write bool) error) {
+	remote := fronttest.NewRemote(t)
+	remote.Before = before
+	redis, err := resp.New(resp.Config{Store: remote})
+	testutil.OK(t, err)
+	memcached, err := memcache.New(memcache.Config{Store: remote})
+	testutil.OK(t, err)
+	for address, server := range map[string]fronttest.Server{at.redis: redis, at.memcached: memcached} {
+		l, err := net.Listen("tcp", address)
+		testutil.OK(t, err)
+		testutil.Serve(t, l, server)
 	}
 }
 
@@ -177,6 +209,14 @@ func (u *loginUser) logIn(t *testing.T) {
 }
 
 func (u *loginUser) load() string { return pageText(u.browser, u.url) }
+
+// expectPage loads url once, and checks that the page has the text want.
+func (u *loginUser) expectPage(t *testing.T, what, url, want string) {
+	t.Helper()
+	if got := pageText(u.browser, url); got != want {
+		t.Errorf("%s: got %.100q, want %q", what, got, want)
+	}
+}
 
 // isLoggedIn waits until the site serves a page, and reports whether that page knows the user.
 func (u *loginUser) isLoggedIn(t *testing.T) bool {

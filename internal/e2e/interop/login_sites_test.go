@@ -10,8 +10,11 @@ import (
 )
 
 // An application in testdata/logins has one page, which writes to the user's session and says "member" or "stranger".
-// The query "?login" logs in. The application loads the files of docs/web-sessions.md from the directory $SITE. If
-// $CONTROL is set, it uses its framework's default settings with the Redis server at that address instead.
+// The query "?login" logs in, and "?logout" logs out. With "?slow=SECONDS", the page opens the session, creates the
+// file $SITE/slow, and then takes that long. The application has its own name and lifetime for the cookie.
+//
+// The application loads the files of docs/web-sessions.md from the directory $SITE. If $CONTROL is set, it uses its
+// framework's default settings with the Redis server at that address instead.
 
 // A loginSite describes how to run an application in testdata/logins.
 type loginSite struct {
@@ -19,9 +22,15 @@ type loginSite struct {
 	needs []string
 	// guideFiles names the files that the guide shows for the framework.
 	guideFiles []string
-	// hasControl is true if the guide says that the framework's default settings log users out.
-	hasControl bool
-	server     loginServer
+	// edits holds pairs of old and new text, for the changes to those files that the guide asks for.
+	edits []string
+	// losesLogins is true if the guide says that the framework's default settings log users out.
+	losesLogins bool
+	// guardsLogout is true if a page that is still running cannot undo a logout.
+	guardsLogout bool
+	// awaitsProxy is true if pages wait for a proxy that refuses connections.
+	awaitsProxy bool
+	server      loginServer
 }
 
 // A loginServer returns a web server that listens at the address listen, and uses the store at the given endpoints.
@@ -30,33 +39,78 @@ type loginServer func(t *testing.T, listen string, at endpoints) procs.Process
 func loginSites() []loginSite {
 	const doc = "/usr/share/doc/"
 	phpFiles := []string{"start_session.php"}
+	symfony := []string{"php", doc + "php-redis", "/usr/share/php/Predis", doc + "php-symfony-framework-bundle",
+		doc + "php-symfony-yaml"}
+	symfonyFiles := []string{"src/LoginHandler.php", "config/packages/framework.yaml"}
+	withoutPHPRedis := []string{"-n", "-dextension=ctype", "-dextension=tokenizer", "-dextension=mbstring",
+		"-dextension=iconv", "-dextension=dom", "-dextension=xml"}
 	return []loginSite{
-		{name: "Django", needs: []string{doc + "python3-django-redis"}, hasControl: true,
+		{name: "Django", needs: []string{doc + "python3-django-redis"}, losesLogins: true, guardsLogout: true,
 			guideFiles: []string{"settings.py", "login_store.py"},
 			server:     scriptServer("/usr/bin/python3", "django_site.py")},
-		{name: "Rails", needs: []string{doc + "ruby-railties", doc + "ruby-redis"}, hasControl: true,
+		{name: "Rails", needs: []string{doc + "ruby-railties", doc + "ruby-redis"}, losesLogins: true,
 			guideFiles: []string{"config/initializers/session_store.rb"},
 			server:     scriptServer("/usr/bin/ruby", "rails_site.rb")},
-		{name: "PHP", needs: []string{"php", doc + "php-redis"}, hasControl: true,
+		{name: "PHP", needs: []string{"php", doc + "php-redis"}, losesLogins: true, guardsLogout: true,
 			guideFiles: phpFiles, server: plainPHPServer("redis")},
-		{name: "PHP on memcached", needs: []string{"php", doc + "php-memcached"},
+		{name: "PHP on memcached", needs: []string{"php", doc + "php-memcached"}, guardsLogout: true,
 			guideFiles: phpFiles, server: plainPHPServer("memcached")},
-		{name: "Symfony", hasControl: true,
-			needs: []string{"php", doc + "php-redis", doc + "php-symfony-framework-bundle",
-				doc + "php-symfony-yaml"},
-			guideFiles: []string{"src/LoginHandler.php", "config/packages/framework.yaml"},
-			server:     phpServer("symfony_site.php")},
+		{name: "Symfony", needs: symfony, losesLogins: true,
+			guideFiles: symfonyFiles, server: phpServer("symfony_site.php")},
+		{name: "Symfony with Predis", needs: symfony, losesLogins: true,
+			guideFiles: symfonyFiles, server: phpServer("symfony_site.php", withoutPHPRedis...)},
 		{name: "Laravel", needs: []string{"php", doc + "php-redis", "/usr/share/php/Illuminate/Redis"},
 			guideFiles: []string{".env"}, server: phpServer("laravel_site.php")},
-		{name: "Express", needs: []string{"node", "npm"}, guideFiles: []string{"logins.js"}, server: expressServer},
+		{name: "Express", needs: []string{"node", "npm"}, awaitsProxy: true,
+			guideFiles: []string{"logins.js"}, server: expressServer(),
+			edits: []string{"// Keep your other options", `name: "shop_login", cookie: {maxAge: 30 * 86400_000}, //`}},
 	}
 }
 
-// start runs the site with the additional environment variables env until the test ends, and returns its URL.
-func (s loginSite) start(t *testing.T, at endpoints, env ...string) string {
-	dir, listen := t.TempDir(), freeAddress(t)
+// A runningSite is a loginSite whose web servers have started. Browsers send the same cookies to all its servers,
+// because cookies ignore the port.
+type runningSite struct {
+	loginSite
+	url        string // url is a server with the guide's settings.
+	controlURL string // controlURL is a server without them.
+	// slowURL is a server with the guide's settings, whose slow pages leave a worker for url. slowDir is its $SITE.
+	slowURL, slowDir string
+}
+
+// startLoginSites starts the installed sites.
+func startLoginSites(t *testing.T, at endpoints) (sites []runningSite) {
+	for _, site := range loginSites() {
+		installed := false
+		t.Run(site.name+" is installed", func(t *testing.T) {
+			needs(t, site.needs...)
+			installed = true
+		})
+		if !installed {
+			continue
+		}
+		s := runningSite{loginSite: site, slowDir: t.TempDir()}
+		s.controlURL = site.start(t, t.TempDir(), at, "CONTROL="+at.redis)
+		s.slowURL = site.start(t, s.slowDir, at)
+		s.url = s.slowURL
+		if slices.Contains(site.needs, "php") { // PHP's built-in server has only one worker.
+			s.url = site.start(t, s.slowDir, at)
+		}
+		sites = append(sites, s)
+	}
+	return sites
+}
+
+func (s runningSite) newUser() *loginUser { return &loginUser{site: s.name, url: s.url} }
+
+func (s runningSite) newControlUser() *loginUser {
+	return &loginUser{site: s.name + " without the settings", url: s.controlURL}
+}
+
+// start runs the site in dir with the additional environment variables env until the test ends, and returns its URL.
+func (s loginSite) start(t *testing.T, dir string, at endpoints, env ...string) string {
+	listen := freeAddress(t)
 	for _, name := range s.guideFiles {
-		saveGuideBlock(t, " "+name, filepath.Join(dir, name), at)
+		saveGuideBlock(t, " "+name, filepath.Join(dir, name), at, s.edits...)
 	}
 	server := s.server(t, listen, at)
 	server.Name = s.name
@@ -81,16 +135,22 @@ func phpServer(script string, flags ...string) loginServer {
 	}
 }
 
-// plainPHPServer runs PHP in strict mode. Its locks expire early, so that the test need not wait for a lost release.
+// plainPHPServer runs PHP in strict mode.
 func plainPHPServer(handler string) loginServer {
 	return func(t *testing.T, listen string, at endpoints) procs.Process {
-		settings := []string{"-c", guidePHPSettings(t, handler, at), "-d", "session.use_strict_mode=1",
-			"-d", "redis.session.lock_expire=2", "-d", "memcached.sess_lock_expire=2"}
+		settings := []string{"-c", guidePHPSettings(t, handler, at), "-d", "session.use_strict_mode=1"}
 		return phpServer("php_site.php", settings...)(t, listen, at)
 	}
 }
 
-func expressServer(t *testing.T, listen string, _ endpoints) procs.Process {
-	return procs.Process{Command: []string{"node", loginFile("express_site.js"), port(listen)},
-		Env: []string{"NODE_PATH=" + installExpress(t), "SESSION_SECRET=only for this test"}}
+// expressServer installs the npm modules only once for all its servers.
+func expressServer() loginServer {
+	var modules string
+	return func(t *testing.T, listen string, _ endpoints) procs.Process {
+		if modules == "" {
+			modules = installExpress(t)
+		}
+		return procs.Process{Command: []string{"node", loginFile("express_site.js"), port(listen)},
+			Env: []string{"NODE_PATH=" + modules, "SESSION_SECRET=only for this test"}}
+	}
 }

@@ -28,6 +28,7 @@ var (
 	phpRedis = program{
 		name: "PHP redis", needs: []string{"php", "/usr/share/doc/php-redis"}, store: "redis",
 		visits: pages(pageOf("PHP redis", "session.save_handler=redis"),
+			// This wait for the lock is one round of start_session.php in docs/web-sessions.md.
 			pageOf("PHP redis, locks", "session.save_handler=redis", "redis.session.locking_enabled=1",
 				"redis.session.lock_wait_time=20000", "redis.session.lock_retries=100")),
 	}

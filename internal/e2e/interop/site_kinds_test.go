@@ -22,14 +22,17 @@ type siteKind struct {
 	prepare func(t *testing.T, at endpoints) ([]instance, []*sitePage)
 }
 
-// siteKinds lists the sites. Their libraries have default settings. Database 0 also holds the jobs of Celery.
+// siteKinds lists the sites. Their libraries have default settings, except in lockingPHPSite.
+// Database 0 also holds the jobs of Celery.
 func siteKinds() []siteKind {
 	const doc = "/usr/share/doc/"
 	django := []string{"gunicorn", doc + "python3-django-redis"}
+	fpm := []string{"apache2", doc + "php-fpm", doc + "php-redis"}
 	return []siteKind{
 		{"Django", django, djangoSite(1)},
 		{"Django beside Celery", django, djangoSite(0)},
-		{"PHP-FPM", []string{"apache2", doc + "php-fpm", doc + "php-redis"}, phpSite},
+		{"PHP-FPM", fpm, phpSite},
+		{"PHP-FPM with locks", fpm, lockingPHPSite},
 		{"Express", []string{"node", "npm"}, expressSite},
 		{"Apache TLS, Redis", []string{"apache2", "openssl"}, tlsSite("redis")},
 		{"Apache TLS, memcached", []string{"apache2", "openssl"}, tlsSite("memcache")},
@@ -115,12 +118,22 @@ DocumentRoot %[1]s
 ProxyPass / "fcgi://%[3]s%[4]s/"
 `
 
-func phpSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {
+func phpSite(t *testing.T, at endpoints) ([]instance, []*sitePage) { return fpmSite(t, at) }
+
+// lockingPHPSite has the settings of docs/web-sessions.md, whose wait for a lock must not use up the workers.
+func lockingPHPSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {
+	dir := t.TempDir()
+	saveGuideBlock(t, " start_session.php", filepath.Join(dir, "start_session.php"), at)
+	return fpmSite(t, at, "-c", guidePHPSettings(t, "redis", at), "-d", "include_path="+dir)
+}
+
+// fpmSite prepares a site whose PHP-FPM has the given additional flags.
+func fpmSite(t *testing.T, at endpoints, flags ...string) ([]instance, []*sitePage) {
 	programs, err := filepath.Glob("/usr/sbin/php-fpm*") // The program's name includes PHP's version.
 	if err != nil || len(programs) == 0 {
 		testutil.Missing(t, "there is no php-fpm in /usr/sbin")
 	}
-	command := []string{programs[len(programs)-1], "--nodaemonize"}
+	command := append([]string{programs[len(programs)-1], "--nodaemonize"}, flags...)
 	if os.Geteuid() == 0 {
 		command = append(command, "--allow-to-run-as-root")
 	}

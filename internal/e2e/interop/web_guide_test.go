@@ -19,8 +19,8 @@ func readGuide(t *testing.T, name string) string {
 }
 
 // saveGuideBlock writes the indented block of docs/web-sessions.md whose first line contains marker to the file path.
-// It replaces the proxy's ports with those of at.
-func saveGuideBlock(t *testing.T, marker, path string, at endpoints) {
+// It replaces the proxy's ports with those of at. edits holds further pairs of old and new text.
+func saveGuideBlock(t *testing.T, marker, path string, at endpoints, edits ...string) {
 	t.Helper()
 	pattern := regexp.MustCompile(`\n\n    .*` + regexp.QuoteMeta(marker) + `.*(\n+    .*)*`)
 	block := pattern.FindString(readGuide(t, "web-sessions.md"))
@@ -28,6 +28,7 @@ func saveGuideBlock(t *testing.T, marker, path string, at endpoints) {
 		t.Fatalf("the guide has no block that starts with %q", marker)
 	}
 	block = strings.NewReplacer("\n    ", "\n", "6379", port(at.redis), "11211", port(at.memcached)).Replace(block)
+	block = strings.NewReplacer(edits...).Replace(block)
 	testutil.OK(t, os.MkdirAll(filepath.Dir(path), 0o700))
 	testutil.OK(t, os.WriteFile(path, []byte(strings.TrimSpace(block)+"\n"), 0o600))
 }

@@ -2,6 +2,8 @@
 import os
 import runpy
 import sys
+import time
+from pathlib import Path
 
 from django.conf import settings
 from django.core.servers import basehttp
@@ -24,8 +26,13 @@ def session_settings() -> dict:
 def page(request: HttpRequest) -> HttpResponse:
     if "login" in request.GET:
         request.session["user"] = "member"
+    if "logout" in request.GET:
+        request.session.flush()
     if "user" in request.session:
         request.session["visits"] = request.session.get("visits", 0) + 1
+    if "slow" in request.GET:
+        Path(os.environ["SITE"], "slow").touch()
+        time.sleep(int(request.GET["slow"]))
     return HttpResponse(request.session.get("user", "stranger"))
 
 
@@ -34,7 +41,7 @@ settings.configure(
     MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"],
     ROOT_URLCONF=__name__,
     SECRET_KEY="only for this test",
-    **session_settings(),
+    **{"SESSION_COOKIE_NAME": "shop_login", "SESSION_COOKIE_AGE": 30 * 86400, **session_settings()},
 )
 urlpatterns = [path("", page)]
 basehttp.run("127.0.0.1", int(sys.argv[1]), get_wsgi_application(), threading=True)

@@ -1,12 +1,34 @@
 // An Express site: express_site.js PORT. login_sites_test.go describes its page.
+const {writeFileSync} = require("node:fs");
+const {setTimeout} = require("node:timers/promises");
 const app = require("express")();
 
-app.use(require(`${process.env.SITE}/logins.js`));
-app.get("/", (request, response) => {
+/**
+ * @param {string} address
+ * @returns {import("express").RequestHandler}
+ */
+function defaultSessions(address) {
+	const {RedisStore} = require("connect-redis");
+	const client = require("redis").createClient({url: `redis://${address}`});
+	client.on("error", error => console.error(error.message)).connect();
+	return require("express-session")({store: new RedisStore({client}), secret: process.env.SESSION_SECRET,
+		resave: false, saveUninitialized: false, name: "shop_login", cookie: {maxAge: 30 * 86400_000}});
+}
+
+app.use(process.env.CONTROL ? defaultSessions(process.env.CONTROL) : require(`${process.env.SITE}/logins.js`));
+app.get("/", async (request, response, next) => {
 	if ("login" in request.query) {
 		request.session.user = "member";
 	}
+	if ("logout" in request.query) {
+		request.session.destroy(error => error ? next(error) : response.send("stranger"));
+		return;
+	}
 	request.session.visits = (request.session.visits ?? 0) + 1;
+	if ("slow" in request.query) {
+		writeFileSync(`${process.env.SITE}/slow`, "");
+		await setTimeout(1000 * Number(request.query.slow));
+	}
 	response.send(request.session.user ?? "stranger");
 });
 app.listen(Number(process.argv[2]), "127.0.0.1");

@@ -7,6 +7,7 @@ require 'Illuminate/autoload.php';
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Foundation\{Application, Bootstrap, Exceptions\Handler, Http\Kernel};
 use Illuminate\Http\Request;
+use Illuminate\Queue\RedisQueue;
 use Illuminate\Session\Middleware\StartSession;
 
 function page(Request $request): string
@@ -14,10 +15,21 @@ function page(Request $request): string
     if ($request->has('login')) {
         $request->session()->put('user', 'member');
     }
+    if ($request->has('logout')) {
+        $request->session()->invalidate();
+    }
     $request->session()->increment('visits');
+    if ($request->has('slow')) { // Wait as an idle queue worker does, because queues share the settings.
+        touch(getenv('SITE') . '/slow');
+        (new RedisQueue(app('redis'), blockFor: (int) $request->query('slow')))->pop();
+    }
     return $request->session()->get('user', 'stranger');
 }
 
+if (getenv('CONTROL')) { // The environment takes precedence over the file .env.
+    $_SERVER['SESSION_DRIVER'] = 'redis';
+    $_SERVER['REDIS_URL'] = 'redis://' . getenv('CONTROL');
+}
 $app = new Application(getenv('SITE'));
 $app->bootstrapWith([Bootstrap\LoadEnvironmentVariables::class]);
 // The settings read the same variables as the directory "config" of a new application.
@@ -25,7 +37,7 @@ $app->instance('config', new Illuminate\Config\Repository([
     'cache' => ['stores' => ['redis' => ['driver' => 'redis']]],
     'database' => ['redis' => ['default' => ['url' => env('REDIS_URL')]]],
     'logging' => ['default' => 'log', 'channels' => ['log' => ['driver' => 'errorlog']]],
-    'session' => ['driver' => env('SESSION_DRIVER'), 'cookie' => 'laravel_session', 'lifetime' => 120,
+    'session' => ['driver' => env('SESSION_DRIVER'), 'cookie' => 'shop_login', 'lifetime' => 30 * 1440,
         'expire_on_close' => false, 'lottery' => [2, 100], 'path' => '/', 'domain' => null],
 ]));
 $app->singleton(ExceptionHandler::class, Handler::class);

@@ -12,8 +12,8 @@ class Site < Rails::Application
   if ENV["CONTROL"]
     config.paths["config/initializers"] = []
     config.cache_store = :redis_cache_store, {url: "redis://#{ENV["CONTROL"]}"}
-    config.session_store :cache_store, expire_after: 3600
   end
+  config.session_store :cache_store, key: "shop_login", expire_after: 30 * 86400
   routes.append { root "pages#show" }
 end
 Site.initialize!
@@ -21,7 +21,12 @@ Site.initialize!
 class PagesController < ActionController::Base
   def show
     session[:user] = "member" if params.key?(:login)
+    reset_session if params.key?(:logout)
     session[:visits] = session[:visits].to_i + 1
+    if params.key?(:slow)
+      File.write(Rails.root.join("slow"), "")
+      sleep Integer(params[:slow])
+    end
     render plain: session[:user] || "stranger"
   end
 end

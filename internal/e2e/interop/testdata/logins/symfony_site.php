@@ -4,6 +4,9 @@ declare(strict_types=1);
 
 require 'Symfony/Bundle/FrameworkBundle/autoload.php';
 require 'Symfony/Component/Yaml/autoload.php';
+if (!extension_loaded('redis')) {
+    require_once 'Predis/autoload.php';
+}
 require getenv('SITE') . '/src/LoginHandler.php';
 
 use Symfony\Bundle\FrameworkBundle\{FrameworkBundle, Kernel\MicroKernelTrait};
@@ -28,7 +31,8 @@ class Site extends Kernel
 
     protected function configureContainer(ContainerConfigurator $container): void
     {
-        $session = ['storage_factory_id' => 'session.storage.factory.native'];
+        $session = ['storage_factory_id' => 'session.storage.factory.native', 'name' => 'shop_login',
+            'cookie_lifetime' => 30 * 86400];
         if (getenv('CONTROL')) {
             $session['handler_id'] = 'redis://' . getenv('CONTROL');
         } else {
@@ -46,11 +50,19 @@ class Site extends Kernel
     public function page(Request $request): Response
     {
         $session = $request->getSession();
+        $session->start();
         if ($request->query->has('login')) {
             $session->set('user', 'member');
             $session->migrate(true);
         }
+        if ($request->query->has('logout')) {
+            $session->invalidate();
+        }
         $session->set('visits', $session->get('visits', 0) + 1);
+        if ($request->query->has('slow')) {
+            touch(getenv('SITE') . '/slow');
+            sleep($request->query->getInt('slow'));
+        }
         return new Response($session->get('user', 'stranger'));
     }
 }

@@ -21,7 +21,9 @@ function cached(int $port): string
 function session(int $port): string
 {
     $path = "tcp://127.0.0.1:$port?persistent=1&database=" . DATABASE;
-    if (!session_start(['save_handler' => 'redis', 'save_path' => $path])) {
+    if (ini_get('redis.session.locking_enabled')) {
+        require 'start_session.php';
+    } elseif (!session_start(['save_handler' => 'redis', 'save_path' => $path])) {
         return 'no session';
     }
     $_SESSION['user'] = 'visitor';
