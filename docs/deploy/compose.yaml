@@ -2,6 +2,9 @@
 # The guide containers.md explains how to build the image and create the certificates in ./certs.
 #
 #   docker compose up -d        or        podman-compose up -d
+#
+# After a change to the image or to this file, that command recreates all nodes at once. The guide shows how to upgrade
+# without an outage, and how to remove a node.
 
 name: distcache
 
