@@ -36,6 +36,12 @@ type loginSite struct {
 // A loginServer returns a web server that listens at the address listen, and uses the store at the given endpoints.
 type loginServer func(t *testing.T, listen string, at endpoints) procs.Process
 
+// These sites have their own settings in a file that the guide shows.
+const (
+	ownRailsSettings   = `Site.config.session_store :cache_store, key: "shop_login", expire_after: 30 * 86400`
+	ownExpressSettings = `name: "shop_login", cookie: {maxAge: 30 * 86400_000},`
+)
+
 func loginSites() []loginSite {
 	const doc = "/usr/share/doc/"
 	phpFiles := []string{"start_session.php"}
@@ -50,7 +56,8 @@ func loginSites() []loginSite {
 			server:     scriptServer("/usr/bin/python3", "django_site.py")},
 		{name: "Rails", needs: []string{doc + "ruby-railties", doc + "ruby-redis"}, losesLogins: true,
 			guideFiles: []string{"config/initializers/session_store.rb"},
-			server:     scriptServer("/usr/bin/ruby", "rails_site.rb")},
+			server:     scriptServer("/usr/bin/ruby", "rails_site.rb"),
+			edits:      []string{"# config/", ownRailsSettings + "\n# config/"}},
 		{name: "PHP", needs: []string{"php", doc + "php-redis"}, losesLogins: true, guardsLogout: true,
 			guideFiles: phpFiles, server: plainPHPServer("redis")},
 		{name: "PHP on memcached", needs: []string{"php", doc + "php-memcached"}, guardsLogout: true,
@@ -63,7 +70,7 @@ func loginSites() []loginSite {
 			guideFiles: []string{".env"}, server: phpServer("laravel_site.php")},
 		{name: "Express", needs: []string{"node", "npm"}, awaitsProxy: true,
 			guideFiles: []string{"logins.js"}, server: expressServer(),
-			edits: []string{"// Keep your other options", `name: "shop_login", cookie: {maxAge: 30 * 86400_000}, //`}},
+			edits: []string{"// Keep your other options", ownExpressSettings + " //"}},
 	}
 }
 

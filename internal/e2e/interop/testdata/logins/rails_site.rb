@@ -12,8 +12,8 @@ class Site < Rails::Application
   if ENV["CONTROL"]
     config.paths["config/initializers"] = []
     config.cache_store = :redis_cache_store, {url: "redis://#{ENV["CONTROL"]}"}
+    config.session_store :cache_store, key: "shop_login", expire_after: 30 * 86400
   end
-  config.session_store :cache_store, key: "shop_login", expire_after: 30 * 86400
   routes.append { root "pages#show" }
 end
 Site.initialize!
