@@ -3,9 +3,11 @@ package interop
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -86,19 +88,30 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
-// installModules installs the framework's npm modules in a directory that lasts until test t ends. If the installation
+// moduleDirs maps each list of npm modules that has been installed to its directory.
+var moduleDirs sync.Map
+
+// installModules installs the framework's npm modules, unless an earlier test has done so. If the installation
 // fails, it calls testutil.Missing for the subtest given as the second argument.
 func (w *framework) installModules(t, skipped *testing.T) {
 	if w.modules == nil {
 		return
 	}
-	w.moduleDir = t.TempDir()
+	list := strings.Join(w.modules, " ")
+	if dir, ok := moduleDirs.Load(list); ok {
+		w.moduleDir = dir.(string)
+		return
+	}
+	var err error
+	w.moduleDir, err = os.MkdirTemp(scratch, "npm")
+	testutil.OK(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", w.moduleDir}, w.modules...)
 	if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
 		testutil.Missing(skipped, "npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
 	}
+	moduleDirs.Store(list, w.moduleDir)
 }
 
 // cmd returns a command that runs the framework's script with the given arguments.

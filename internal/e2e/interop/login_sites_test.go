@@ -69,7 +69,7 @@ func loginSites() []loginSite {
 		{name: "Laravel", needs: []string{"php", doc + "php-redis", "/usr/share/php/Illuminate/Redis"},
 			guideFiles: []string{".env"}, server: phpServer("laravel_site.php")},
 		{name: "Express", needs: []string{"node", "npm"}, awaitsProxy: true,
-			guideFiles: []string{"logins.js"}, server: expressServer(),
+			guideFiles: []string{"logins.js"}, server: expressServer,
 			edits: []string{"// Keep your other options", ownExpressSettings + " //"}},
 	}
 }
@@ -150,14 +150,7 @@ func plainPHPServer(handler string) loginServer {
 	}
 }
 
-// expressServer installs the npm modules only once for all its servers.
-func expressServer() loginServer {
-	var modules string
-	return func(t *testing.T, listen string, _ endpoints) procs.Process {
-		if modules == "" {
-			modules = installExpress(t)
-		}
-		return procs.Process{Command: []string{"node", loginFile("express_site.js"), port(listen)},
-			Env: []string{"NODE_PATH=" + modules, "SESSION_SECRET=only for this test"}}
-	}
+func expressServer(t *testing.T, listen string, _ endpoints) procs.Process {
+	return procs.Process{Command: []string{"node", loginFile("express_site.js"), port(listen)},
+		Env: []string{"NODE_PATH=" + installExpress(t), "SESSION_SECRET=only for this test"}}
 }
