@@ -23,7 +23,7 @@ func checkInherited(at wire.Address) error {
 	if err == nil && flags&unix.FD_CLOEXEC == 0 {
 		return nil
 	}
-	return config.Hint(fmt.Errorf("descriptor %d was not passed to this process", fd),
+	return config.Hint(fmt.Errorf("descriptor %d was not passed to this process, or is already in use", fd),
 		"Under systemd, FD:3 is the socket unit's first ListenStream, FD:4 its second, and so on. Restart the socket "+
 			"unit after you add one.")
 }
