@@ -33,9 +33,19 @@ records that cannot be read, and reports their number. Use this if no other node
 
 With -verify, the command contacts no node. It reads FILE, checks that it is intact, and summarizes
 its contents.`,
-		flags: []string{"salvage", "verify"},
+		flags: backupFlags,
 		run:   backup,
 	}
+}
+
+type backupOptions struct {
+	salvage bool
+	verify  bool
+}
+
+func backupFlags(set *config.Set, o *options) {
+	set.Bool(&o.salvage, "salvage", "leave damaged sessions and records out of a backup, instead of failing")
+	set.Bool(&o.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
 }
 
 func backup(ctx context.Context, c *call) error {
@@ -47,6 +57,7 @@ func backup(ctx context.Context, c *call) error {
 		return config.Usagef("-salvage writes a backup and -verify reads one: give only one of them")
 	}
 	if c.verify {
+		c.warnIfGiven("backup -verify", connectionFlags()...)
 		return c.verifyBackup(ctx, path)
 	}
 	if path == "-" && c.screen != nil {
@@ -54,6 +65,7 @@ func backup(ctx context.Context, c *call) error {
 	}
 	c.interrupted = fmt.Sprintf("No backup was written; %s is unchanged.", sanitize(path))
 	if path == "-" {
+		c.warnIfGiven("backup -", "json")
 		c.interrupted = "The backup on standard output is incomplete."
 	}
 	var info raftstore.BackupInfo

@@ -34,9 +34,29 @@ address that others use to connect to the holder. ROLE is one of:
 the new files automatically.
 
 "certs show DIR" shows the identity and the expiry date of DIR/cert.pem.`,
-		flags: []string{"name", "days", "force", "out"},
-		run:   certs,
+		flags:   certsFlags,
+		ignores: connectionFlags("timeout"),
+		run:     certs,
 	}
+}
+
+type certOptions struct {
+	name   string
+	days   uint64
+	outDir string
+}
+
+func certsFlags(set *config.Set, o *options) {
+	o.certOptions = certOptions{name: "distcache", days: 365}
+
+	set.Scope(config.Subcommand("certs init"))
+	set.String(&o.name, "name", "CLUSTER", "the name of a cluster", "the cluster name to put in the certificates")
+
+	set.Scope(config.Subcommand("certs new"))
+	set.Count(&o.days, 825, "days", "the certificate's lifetime in days")
+	set.Bool(&o.force, "force", "overwrite an existing certificate")
+	set.String(&o.outDir, "out", "DIR", "the path of a directory",
+		"the directory for the certificate (default: NAME in the CA's directory)")
 }
 
 func certs(_ context.Context, c *call) error {

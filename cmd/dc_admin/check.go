@@ -57,10 +57,25 @@ then tells the other members so until it restarts. Terminating nodes stop in tur
 all running voters are terminating.
 
 To check a dc_client, pass its -admin address to -connect.`,
-		flags:   []string{"alive", "ready", "can-stop", "terminating"},
+		flags:   checkFlags,
 		timeout: readTimeout,
 		run:     check,
 	}
+}
+
+type checkOptions struct {
+	alive       bool
+	ready       bool
+	canStop     bool
+	terminating bool
+}
+
+func checkFlags(set *config.Set, o *options) {
+	set.Bool(&o.alive, "alive", "check only liveness: fail if this process should be restarted")
+	set.Bool(&o.canStop, "can-stop", "wait until this node can stop without costing the quorum")
+	set.Bool(&o.terminating, "terminating", "with -can-stop, tell the other members that this node will stop")
+	set.Scope(config.Scope{Name: "check without -alive", Matches: func([]string) bool { return !o.alive }})
+	set.Bool(&o.ready, "ready", "check only readiness: fail if this process cannot serve clients")
 }
 
 // These constants are the kinds of problem that only "dc_admin check" reports. Package admin defines the other kinds.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"slices"
 
 	"github.com/distcache/distcache/internal/app/config"
 )
@@ -21,6 +20,7 @@ To install it permanently, run as root:
   dc_admin completion zsh >/usr/share/zsh/site-functions/_distcache
 bash loads its file when you first complete dc_admin. For the other programs, create links to the
 file under their names.`,
+		ignores: connectionFlags("timeout", "json"),
 		run: func(_ context.Context, c *call) error {
 			if len(c.operands) != 1 {
 				return config.Usagef(`"completion" takes the name of a shell, bash or zsh`)
@@ -31,26 +31,13 @@ file under their names.`,
 	}
 }
 
-// completionOffer returns dc_admin's shell completion rules. They suggest commands and subcommands, and hide the flags
-// that a command does not accept.
-func completionOffer() config.Completer {
-	return config.Completer{
-		Operands: func(before []string) (words []string) {
-			if len(before) == 0 || len(before) == 1 && before[0] == "help" {
-				for _, cmd := range commands() {
-					words = append(words, cmd.name)
-				}
-				return words
-			}
-			if cmd, err := findCommand(before); err == nil && len(before) == 1 {
-				return cmd.subcommands
-			}
-			return nil
-		},
-		Refuses: func(operands []string, flag string) bool {
-			cmd, err := findCommand(operands)
-			by := commandsByFlag()[flag]
-			return err == nil && len(by) > 0 && !slices.Contains(by, cmd.name)
-		},
+// completeOperand returns the commands or subcommands that may follow the operands before.
+func completeOperand(before []string) []string {
+	if len(before) == 0 || len(before) == 1 && before[0] == "help" {
+		return commandNames()
 	}
+	if cmd, err := findCommand(before); err == nil && len(before) == 1 {
+		return cmd.subcommands
+	}
+	return nil
 }

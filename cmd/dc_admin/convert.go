@@ -23,9 +23,25 @@ given by -to, verifies the copy, and replaces the old log. Then start dc_server 
 The copy needs as much free disk space as the log occupies. It is safe to interrupt the conversion:
 the log is then in either the old or the new format, and running the command again finishes the job.
 Convert one node at a time.`,
-		flags: []string{"data", "to"},
-		run:   convertLog,
+		flags:   convertFlags,
+		ignores: connectionFlags(),
+		run:     convertLog,
 	}
+}
+
+type convertOptions struct {
+	to string
+}
+
+func convertFlags(set *config.Set, o *options) {
+	dataDirFlags(set, o)
+	set.Choice(&o.to, []string{"bolt", "wal"}, "to", "the kind of log to convert to")
+}
+
+// dataDirFlags declares the flags of a command that works on the data directory of a stopped node.
+func dataDirFlags(set *config.Set, o *options) {
+	o.data = config.DataDir()
+	set.String(&o.data, "data", "DIR", "the path of a directory", "the node's data directory")
 }
 
 func convertLog(ctx context.Context, c *call) error {

@@ -17,11 +17,15 @@ is enough. The node must have been started with -peer and without -cluster.
 
 The node receives the cluster's sessions and records. If it has data of its own, it refuses to join.
 Use -discard to delete that data and join anyway.`,
-		flags:   []string{"discard"},
+		flags:   joinFlags,
 		timeout: changeTimeout,
 		oneNode: true,
 		run:     join,
 	}
+}
+
+func joinFlags(set *config.Set, o *options) {
+	set.Bool(&o.discard, "discard", "delete this node's sessions and records")
 }
 
 func join(ctx context.Context, c *call) error {

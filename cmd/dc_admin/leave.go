@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 func leaveCommand() *command {
@@ -15,11 +17,15 @@ transfers leadership first. To remove a node that is no longer running, run "rem
 node.
 
 On a terminal the command asks for confirmation, unless -yes is given.`,
-		flags:   []string{"yes"},
+		flags:   leaveFlags,
 		timeout: changeTimeout,
 		oneNode: true,
 		run:     leave,
 	}
+}
+
+func leaveFlags(set *config.Set, o *options) {
+	set.Bool(&o.yes, "yes", "leave without asking for confirmation")
 }
 
 func leave(ctx context.Context, c *call) error {

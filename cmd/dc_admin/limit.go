@@ -37,7 +37,7 @@ tags are evicted, and their entries can no longer be invalidated.
   limit 1 -allow-flush             let clients clear that cache with FLUSHDB
   limit 2 -max-bytes 200MiB -keep  limit a job queue, and never evict it
   limit remove 2                   return to the defaults`,
-		flags:       []string{"max-keys", "max-bytes", "keep", "allow-flush", "yes"},
+		flags:       limitFlags,
 		timeout:     changeTimeout,
 		interrupted: "A change may still take effect: \"" + program + " limit list\" shows whether it did.",
 		run:         limit,
@@ -52,9 +52,14 @@ type limitOptions struct {
 	allowFlush bool
 }
 
-func (o *limitOptions) addLimitFlags(set *config.Set) {
-	set.Group("Flags for limit")
+func limitFlags(set *config.Set, o *options) {
+	changes := func(operands []string) bool { return len(operands) > 0 && operands[0] != "list" }
+	sets := func(operands []string) bool { return changes(operands) && operands[0] != "remove" }
+
+	// The scope is strict, because "limit remove 2 -keep" must not remove the other limits too.
+	set.Scope(config.Scope{Name: "limit DB", Matches: sets, Strict: true})
 	set.Uint64(&o.maxKeys, math.MaxInt64, "max-keys", "the maximum number of keys; 0 means no limit")
+	set.NoDefault("max-keys")
 	set.Func("max-bytes", "SIZE", bytesize.Syntax, "", "the maximum total size of keys and values; 0 means no limit",
 		func(text string) (err error) {
 			o.maxBytes, err = bytesize.Parse(text)
@@ -62,6 +67,9 @@ func (o *limitOptions) addLimitFlags(set *config.Set) {
 		})
 	set.Bool(&o.keep, "keep", "never evict the database's keys; -keep=false allows eviction again")
 	set.Bool(&o.allowFlush, "allow-flush", "let clients flush the database, through every node and proxy")
+
+	set.Scope(config.Scope{Name: "limit DB and limit remove", Matches: changes})
+	set.Bool(&o.yes, "yes", "evict keys without asking for confirmation")
 }
 
 func limit(ctx context.Context, c *call) error {
@@ -164,34 +172,31 @@ func describeLoss(d dblimit.Database, req *admin.LimitRequest, s *raftstore.Stat
 func (c *call) limitRequest() (*admin.LimitRequest, error) {
 	var req admin.LimitRequest
 	operands := c.operands
-	remove := len(operands) > 0 && operands[0] == "remove"
+	if len(operands) == 0 || len(operands) == 1 && operands[0] == "list" {
+		return nil, nil
+	}
+	remove := operands[0] == "remove"
 	if remove {
 		operands = operands[1:]
 	}
-	if remove || c.given("max-keys") {
+	if remove || c.set.Given("max-keys") {
 		req.MaxKeys = new(int64(c.maxKeys))
 	}
-	if remove || c.given("max-bytes") {
+	if remove || c.set.Given("max-bytes") {
 		req.MaxBytes = &c.maxBytes
 	}
-	if remove || c.given("keep") {
+	if remove || c.set.Given("keep") {
 		req.Keep = &c.keep
 	}
-	if remove || c.given("allow-flush") {
+	if remove || c.set.Given("allow-flush") {
 		req.AllowFlush = &c.allowFlush
 	}
-	list := !remove && (len(operands) == 0 || len(operands) == 1 && operands[0] == "list")
 	db, err := strconv.ParseUint(strings.Join(operands, " "), 10, 8)
-	given := c.given("max-keys") || c.given("max-bytes") || c.given("keep") || c.given("allow-flush")
 	switch {
-	case list && !given:
-		return nil, nil
 	case err != nil || db >= wire.Databases:
 		return nil, config.Usagef("\"limit\" takes list, or one database from 0 to 15, as in " +
 			"\"limit 1 -max-bytes 2GiB\" or \"limit remove 2\"")
-	case remove && given:
-		return nil, config.Usagef("\"limit remove\" takes no -max-keys, -max-bytes, -keep or -allow-flush")
-	case !remove && !given:
+	case req == admin.LimitRequest{}:
 		return nil, config.Usagef("\"limit %d\" needs at least one of -max-keys, -max-bytes, -keep and -allow-flush",
 			db)
 	}

@@ -34,14 +34,30 @@ member and its score, or the ID of a stream's entry and its fields and values.
 A key that contains spaces or special bytes is shown as a quoted string, and you can pass it in the
 same form. The exit status is 3 if the record does not exist. The node logs who made the request and
 the start of the key.`,
-		flags:   []string{"db", "prefix", "limit", "with-data"},
+		flags:   recordsFlags,
 		timeout: readTimeout,
 		run:     records,
 	}
 }
 
+func recordsFlags(set *config.Set, o *options) {
+	addOneDatabase(set, o, "0", "the number of the database that holds the records")
+
+	isList := func(operands []string) bool { return len(operands) == 0 }
+	set.Scope(config.Scope{Name: "the list of records", Matches: isList})
+	o.limit = defaultListLimit
+	set.String(&o.prefix, "prefix", "P", "a prefix of a key", "list only keys with this prefix")
+	set.Count(&o.limit, admin.MaxList, "limit", "maximum number of records to list")
+
+	set.Scope(config.Subcommand("records get"))
+	set.Bool(&o.withData, "with-data", "also show the value, which may be secret")
+}
+
 func records(ctx context.Context, c *call) error {
-	db := uint8(c.db[0])
+	db, err := c.oneDatabase("records")
+	if err != nil {
+		return err
+	}
 	if len(c.operands) == 0 {
 		prefix, err := unquoteKey(c.prefix)
 		if err != nil {

@@ -36,13 +36,25 @@ member, and exits with status 3. But a returning majority would form a separate 
 To keep two survivors, list their names and peer addresses in -members. Stop both, run the same
 command on each, and start both. The node with the newer log becomes the leader, and the other
 catches up.`,
-		flags: []string{"data", "members", "yes"},
-		run:   recoverNode,
+		flags:   recoverFlags,
+		ignores: connectionFlags(),
+		run:     recoverNode,
 	}
 }
 
+type recoverOptions struct {
+	members []raftstore.Node
+}
+
+func recoverFlags(set *config.Set, o *options) {
+	dataDirFlags(set, o)
+	set.List("members", "NAME=HOST:PORT,…", "a comma-separated list of NAME=HOST:PORT",
+		"the surviving nodes that form the recovered cluster (default: only this node)", o.addSurvivor)
+	set.Bool(&o.yes, "yes", "recover the cluster, instead of only reporting what data the node has")
+}
+
 // addSurvivor parses one NAME=HOST:PORT item of the -members flag and appends it to o.members.
-func (o *options) addSurvivor(word string) error {
+func (o *recoverOptions) addSurvivor(word string) error {
 	name, address, ok := strings.Cut(word, "=")
 	if !ok || name == "" {
 		return fmt.Errorf("%q is not NAME=HOST:PORT", word)

@@ -21,6 +21,7 @@ const (
 )
 
 type redisOptions struct {
+	databases          []int // nil means all databases, and the function libraries
 	sourceUser         string
 	sourcePasswordFile string
 	targetPasswordFile string
@@ -29,8 +30,9 @@ type redisOptions struct {
 	shard              bool
 }
 
-func (o *redisOptions) addRedisFlags(set *config.Set) {
-	set.Group("Flags for redis")
+func redisFlags(set *config.Set, o *options) {
+	addDatabaseList(set, &o.databases, "db", "copy or compare only these databases (default: all)")
+	set.Bool(&o.withData, "with-data", "show the keys that have failed, which may be secret")
 	set.String(&o.sourceUser, "source-user", "NAME", "the name of a Redis user", "the user to log in to SOURCE as")
 	set.String(&o.sourcePasswordFile, "source-password-file", "FILE", "the path of a file",
 		"the file with the password of SOURCE")
@@ -42,6 +44,9 @@ func (o *redisOptions) addRedisFlags(set *config.Set) {
 	set.String(&o.targetCerts, "target-certs", "DIR", "the path of a directory",
 		"like -source-certs, for a Redis TARGET")
 	set.Bool(&o.shard, "shard", "SOURCE is one master of a Redis Cluster; cover only its keys")
+
+	set.Scope(config.Subcommand("redis copy"))
+	set.Bool(&o.force, "force", "copy into a target that has keys")
 }
 
 func redisCommand() *command {
@@ -62,8 +67,8 @@ Both refuse a Redis that could evict keys when it is read, or that has only a pa
 
 A TLS: address uses -certs, unless -source-certs or -target-certs is given. Without -source-certs, the
 system's CAs are trusted for SOURCE too.`,
-		flags: []string{"db", "force", "with-data", "source-user", "source-password-file", "target-password-file",
-			"source-certs", "target-certs", "shard"},
+		flags:   redisFlags,
+		ignores: []string{"connect"},
 		// Redis needs several seconds to dump a very large collection.
 		timeout:           changeTimeout,
 		timeoutPerRequest: true,
@@ -129,11 +134,8 @@ func (c *call) newRedisJob(ctx context.Context) (*rediscopy.Job, error) {
 	if err := logInToRedis(target, "target", "", c.targetPasswordFile); err != nil {
 		return nil, err
 	}
-	job := &rediscopy.Job{Source: source, Target: target, Shard: c.shard}
+	job := &rediscopy.Job{Source: source, Target: target, Databases: c.databases, Shard: c.shard}
 	job.Warn = func(message string) { fmt.Fprintf(c.stderr, "warning: %s\n", message) }
-	if c.given("db") {
-		job.Databases = c.db
-	}
 	return job, nil
 }
 

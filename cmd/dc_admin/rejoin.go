@@ -17,8 +17,9 @@ dc_server with its usual settings: the node joins its cluster and receives the c
 
 The moved files contain session data. Delete them when you no longer need them. If the command is
 interrupted, run it again. It refuses the directory of a node that has not diverged.`,
-		flags: []string{"data"},
-		run:   rejoin,
+		flags:   dataDirFlags,
+		ignores: connectionFlags("timeout"),
+		run:     rejoin,
 	}
 }
 

@@ -17,10 +17,14 @@ an empty data directory.
 
 The command refuses to remove a running node: run "leave" on that node instead. To remove it anyway,
 run "remove -force" on the leader.`,
-		flags:   []string{"force"},
+		flags:   removeFlags,
 		timeout: changeTimeout,
 		run:     remove,
 	}
+}
+
+func removeFlags(set *config.Set, o *options) {
+	set.Bool(&o.force, "force", "remove the node even if it is running")
 }
 
 func remove(ctx context.Context, c *call) error {

@@ -30,11 +30,15 @@ So clear your applications' caches afterwards, or they serve old data.
 
 Sealed (encrypted) data requires the same seal key. A node that cannot decrypt it refuses the
 backup. A cluster that has access rules keeps them. Otherwise it gets the backup's rules.`,
-		flags: []string{"discard"},
+		flags: restoreFlags,
 		interrupted: "If the whole file was sent, the restore may still complete: \"" + program +
 			" status\" shows how many sessions there are. Otherwise nothing has changed.",
 		run: restore,
 	}
+}
+
+func restoreFlags(set *config.Set, o *options) {
+	set.Bool(&o.discard, "discard", "replace the sessions and records of the whole cluster")
 }
 
 func restore(ctx context.Context, c *call) error {

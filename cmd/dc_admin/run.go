@@ -9,7 +9,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/internal/tls/tlsprobe"
 	"github.com/distcache/distcache/raftstore"
@@ -46,9 +44,12 @@ type command struct {
 	subcommands       []string      // valid first arguments, for shell completion
 	summary           string        // one-line description for the list of commands
 	about             string        // full description for "help COMMAND"
-	flags             []string      // flags lists the flags that the command accepts, in addition to the global flags.
 	timeout           time.Duration // default for -timeout; 0 means no timeout
 	timeoutPerRequest bool          // the timeout applies to each request, not to the whole command
+	// flags declares the command's own flags, which store their values in o. It is nil if there are none.
+	flags func(set *config.Set, o *options)
+	// ignores lists the global flags that have no effect on the command.
+	ignores []string
 	// oneNode is true if the command acts on one specific node. -connect must then be a single address.
 	oneNode bool
 	run     func(ctx context.Context, c *call) error
@@ -94,63 +95,6 @@ type call struct {
 	interrupted string
 }
 
-// options holds the values of dc_admin's flags.
-type options struct {
-	connect []wire.Address
-	tls     *config.TLS
-	json    bool
-	timeout time.Duration
-	given   func(flag string) bool // given reports whether the named flag was set explicitly.
-	stopOptions
-	certOptions
-	ringOptions
-	sessionOptions
-	ticketOptions
-	limitOptions
-	redisOptions
-	rule access.Rule // the rule for "access allow"
-
-	once    bool
-	alive   bool
-	ready   bool
-	discard bool
-	force   bool
-	verify  bool
-	salvage bool
-	yes     bool
-	data    string
-	to      string
-	members []raftstore.Node
-}
-
-type stopOptions struct {
-	canStop     bool
-	terminating bool
-}
-
-type certOptions struct {
-	name   string
-	days   uint64
-	outDir string
-}
-
-type ringOptions struct {
-	epoch time.Duration
-	add   bool
-	merge string
-	drop  string
-	show  bool
-}
-
-type sessionOptions struct {
-	raw      bool
-	withData bool
-	prefix   string
-	limit    uint64
-	db       []int // the databases of the last -db flag
-	kinds    string
-}
-
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts, set := newOptions()
 	operands, err := set.Parse(args, stdout)
@@ -176,11 +120,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := checkCommandFlags(cmd, set); err != nil {
-		return err
-	}
-	if len(opts.db) > 1 && cmd.name != "access" && cmd.name != "redis" {
-		return config.Usagef("-db takes only one number for %s", cmd.name)
+	warnings, err := set.CheckCommand(operands)
+	if err != nil {
+		return suggestWord(cmd, operands[1:], err)
 	}
 	if err := opts.checkConnect(cmd); err != nil {
 		return err
@@ -192,6 +134,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	c := &call{options: opts, operands: operands[1:], stderr: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
 		terminal: terminalOf(stderr) != nil, promptInput: terminalInput(stderr), interrupted: cmd.interruptHint()}
 	c.out = watchedWriter{stdout, &c.activity}
+	for _, warning := range warnings {
+		c.warnf("%s", warning)
+	}
+	c.warnIfGiven(cmd.name, cmd.ignores...)
 	return suggestWord(cmd, c.operands, c.execute(ctx, cmd, usual))
 }
 
@@ -259,109 +205,6 @@ func suggestWord(cmd *command, operands []string, err error) error {
 	return err
 }
 
-// checkCommandFlags returns a usage error if a flag was given that cmd does not accept.
-func checkCommandFlags(cmd *command, set *config.Set) error {
-	for name, by := range commandsByFlag() {
-		if set.Given(name) && !slices.Contains(by, cmd.name) {
-			last := len(by) - 1
-			return config.Usagef("-%s applies only to %s", name,
-				strings.TrimPrefix(strings.Join(by[:last], ", ")+" and "+by[last], " and "))
-		}
-	}
-	return nil
-}
-
-// commandsByFlag maps the name of each command-specific flag to the commands that accept it.
-func commandsByFlag() map[string][]string {
-	by := map[string][]string{}
-	for _, cmd := range commands() {
-		for _, name := range cmd.flags {
-			by[name] = append(by[name], cmd.name)
-		}
-	}
-	return by
-}
-
-func newOptions() (*options, *config.Set) {
-	opts := &options{data: config.DataDir(), certOptions: certOptions{name: "distcache", days: 365},
-		ringOptions: ringOptions{epoch: time.Hour}, sessionOptions: sessionOptions{limit: 100, db: []int{0}},
-		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
-	set := config.New(program, intro())
-	opts.given = set.Given
-	set.Help = func(w io.Writer, operands []string) { help(set, w, operands) }
-	set.Completer = completionOffer()
-	set.Group("Flags, before or after the command")
-	set.Alternatives(&opts.connect, config.AdminAddress(config.DataDir()), "connect",
-		"the node's admin address, or a comma-separated list, of which the first working address is used; if the "+
-			"default socket does not exist, dc_admin tries the socket in "+packagedDir)
-	set.Bool(&opts.json, "json", "print JSON, for scripts")
-	set.Duration(&opts.timeout, "timeout",
-		"how long to wait for the node's response; compact, verify, backup, restore and convert-log have no timeout "+
-			"unless this flag is set (default 10s, or 75s for commands that change the cluster)")
-	opts.tls = set.TLS(false)
-	set.Group("Flags for top")
-	set.Bool(&opts.once, "once", "print the overview once and exit")
-	set.Group("Flags for check")
-	set.Bool(&opts.alive, "alive", "check only liveness: fail if this process should be restarted")
-	set.Bool(&opts.ready, "ready", "check only readiness: fail if this process cannot serve clients")
-	set.Bool(&opts.canStop, "can-stop", "wait until this node can stop without costing the quorum")
-	set.Bool(&opts.terminating, "terminating", "with -can-stop, tell the other members that this node will stop")
-	set.Group("Flags for join and restore")
-	set.Bool(&opts.discard, "discard", "delete the existing sessions and records: this node's for join, the whole "+
-		"cluster's for restore")
-	set.Group("Flags for backup")
-	set.Bool(&opts.salvage, "salvage", "leave damaged sessions and records out of a backup, instead of failing")
-	set.Bool(&opts.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
-	set.Group("Flags for leave, flush, recover, access and limit")
-	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")
-	set.Group("Flags for list, get, have, remove-session, records and watch")
-	set.Bool(&opts.raw, "raw", "read the ID or prefix as literal text instead of hex")
-	set.Bool(&opts.withData, "with-data", "also show session data or record values, which may be secret; for "+
-		"redis, show the keys that have failed")
-	set.String(&opts.prefix, "prefix", "P", "a prefix of an ID or key", "list only IDs or keys with this prefix")
-	set.Count(&opts.limit, admin.MaxList, "limit", "maximum number of sessions or records to list; watch has no "+
-		"limit unless this flag is set")
-	set.Group("Flags for records, watch, access and redis")
-	set.Func("db", "N", databasesSyntax, "0", "the number of the database that holds the records; for access, a "+
-		"comma-separated list of the databases that the client may read and write; for redis, a list of the "+
-		"databases to copy or compare instead of all", opts.setDatabases)
-	set.Group("Flags for watch")
-	set.String(&opts.kinds, "kinds", "KIND,…", "a comma-separated list of kinds of event",
-		"print only these kinds of event")
-	set.Group("Flags for remove, certs and redis")
-	set.Bool(&opts.force, "force", "remove the node even if it is running; overwrite an existing certificate; "+
-		"copy into a target that has keys")
-	set.Group("Flags for certs")
-	set.String(&opts.name, "name", "CLUSTER", "the name of a cluster", "the cluster name to put in the certificates")
-	set.Count(&opts.days, 825, "days", "the certificate's lifetime in days")
-	set.String(&opts.outDir, "out", "DIR", "the path of a directory",
-		"the directory for a new certificate (default: NAME in the CA's directory)")
-	set.Group("Flags for convert-log, recover and rejoin")
-	set.String(&opts.data, "data", "DIR", "the path of a directory", "the node's data directory")
-	set.Choice(&opts.to, []string{"bolt", "wal"}, "to", "the kind of log to convert to")
-	set.List("members", "NAME=HOST:PORT,…", "a comma-separated list of NAME=HOST:PORT",
-		"the surviving nodes that form the recovered cluster (default: only this node)", opts.addSurvivor)
-	set.Group("Flags for seal-key")
-	set.Duration(&opts.epoch, "epoch", "the length of a key epoch, 1m to 24h")
-	set.Bool(&opts.add, "add", "add a new key ring to the file")
-	set.String(&opts.merge, "merge", "OTHER", "the path of a key file", "copy the key rings of OTHER into the file")
-	set.String(&opts.drop, "drop", "RING", "the ID of a ring", "remove a key ring from the file")
-	set.Bool(&opts.show, "show", "list the key rings in the file without changing it")
-	set.Group("Flags for tickets")
-	set.Duration(&opts.every, "every", "the key rotation interval, 10s to 720h")
-	set.Duration(&opts.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
-	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
-	addRuleFlags(set, &opts.rule)
-	opts.addLimitFlags(set)
-	opts.addRedisFlags(set)
-	// Do not read command-specific flags from environment variables. A forgotten variable would silently affect later
-	// commands. The mark also keeps these flags out of the general help.
-	for name := range commandsByFlag() {
-		set.MarkActions(name)
-	}
-	return opts, set
-}
-
 func intro() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "usage: %s [flags] COMMAND\n\nManages a running dc_server through its admin "+
@@ -386,7 +229,7 @@ func help(set *config.Set, w io.Writer, operands []string) {
 	}
 	fmt.Fprintf(w, "usage: %s [flags] %s\n\n", program, strings.TrimSpace(cmd.name+" "+cmd.operands))
 	config.Text(w, cmd.about)
-	set.Flags(w, append([]string{"connect", "json", "timeout", "certs"}, cmd.flags...)...)
+	set.CommandFlags(w, cmd.name, "connect", "json", "timeout", "certs")
 }
 
 func findCommand(operands []string) (*command, error) {

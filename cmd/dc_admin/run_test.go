@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,15 +64,16 @@ func TestUsageErrors(t *testing.T) {
 // TestCommandFlagsIgnoreEnvironment checks that environment variables set global flags but not command-specific flags.
 // Otherwise a forgotten DC_ADMIN_VERIFY would turn every backup into a mere verification.
 func TestCommandFlagsIgnoreEnvironment(t *testing.T) {
-	for name := range commandsByFlag() {
+	names := slices.DeleteFunc(offeredFlags(t, ""), isGlobalFlag)
+	for _, name := range names {
 		t.Setenv("DC_ADMIN_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "1")
 	}
 	t.Setenv("DC_ADMIN_JSON", "true")
 	serve(t, &fakeNode{status: followerStatus})
 	var out, notes bytes.Buffer
 	testutil.OK(t, run(t.Context(), []string{"status"}, &out, &notes))
-	if said := strings.Count(notes.String(), "is ignored"); said != len(commandsByFlag()) {
-		t.Errorf("%d of %d variables were reported as ignored:\n%s", said, len(commandsByFlag()), &notes)
+	if said := strings.Count(notes.String(), "is ignored"); said != len(names) {
+		t.Errorf("%d of %d variables were reported as ignored:\n%s", said, len(names), &notes)
 	}
 	if !strings.HasPrefix(out.String(), "{") {
 		t.Errorf("not in JSON: %s", &out)

@@ -36,9 +36,30 @@ needs a ring that FILE lacks.
 
 Keep a copy of the file away from the nodes' disks. If all copies are lost, the sealed data is lost
 too, because a new key cannot decrypt it. Other data is not affected.`,
-		flags: []string{"epoch", "add", "merge", "drop", "show"},
-		run:   sealKey,
+		flags:   sealKeyFlags,
+		ignores: connectionFlags("timeout"),
+		run:     sealKey,
 	}
+}
+
+type ringOptions struct {
+	epoch time.Duration
+	add   bool
+	merge string
+	drop  string
+	show  bool
+}
+
+func sealKeyFlags(set *config.Set, o *options) {
+	set.Bool(&o.add, "add", "add a new key ring to the file")
+	set.String(&o.merge, "merge", "OTHER", "the path of a key file", "copy the key rings of OTHER into the file")
+	set.String(&o.drop, "drop", "RING", "the ID of a ring", "remove a key ring from the file")
+	set.Bool(&o.show, "show", "list the key rings in the file without changing it")
+
+	createsRing := func([]string) bool { return !o.show && o.merge == "" && o.drop == "" }
+	set.Scope(config.Scope{Name: "a new key file or key ring", Matches: createsRing})
+	o.epoch = time.Hour
+	set.Duration(&o.epoch, "epoch", "the length of a key epoch, 1m to 24h")
 }
 
 func sealKey(_ context.Context, c *call) error {

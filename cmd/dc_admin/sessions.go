@@ -41,10 +41,15 @@ the ID in hex, as OpenSSL prints it, or as literal text with -raw. The session d
 secrets, and is shown (in hex) only with -with-data. The exit status is 3 if the session does not
 exist.
 ` + auditNote,
-		flags:   []string{"raw", "with-data"},
+		flags:   getFlags,
 		timeout: readTimeout,
 		run:     get,
 	}
+}
+
+func getFlags(set *config.Set, o *options) {
+	sessionIDFlags(set, o)
+	set.Bool(&o.withData, "with-data", "also show the session data, which is secret")
 }
 
 func haveCommand() *command {
@@ -55,7 +60,8 @@ func haveCommand() *command {
 		about: `Prints nothing and exits with status 0 if a session with this ID exists. Otherwise the exit status
 is 3. Give the ID in hex, or as literal text with -raw.
 ` + auditNote,
-		flags:   []string{"raw"},
+		flags:   sessionIDFlags,
+		ignores: []string{"json"},
 		timeout: readTimeout,
 		run: func(ctx context.Context, c *call) error {
 			id, err := c.sessionID("have")
@@ -75,7 +81,7 @@ func removeSessionCommand() *command {
 		about: `Removes the session with this ID, so that no client can resume it. Give the ID in hex, or as literal
 text with -raw. The exit status is 3 if the session does not exist. To remove a node, use "remove".
 ` + auditNote,
-		flags:   []string{"raw"},
+		flags:   sessionIDFlags,
 		timeout: changeTimeout,
 		run: func(ctx context.Context, c *call) error {
 			id, err := c.sessionID("remove-session")
@@ -99,10 +105,26 @@ func listCommand() *command {
 -prefix in hex, or as literal text with -raw. The session data contains TLS secrets, and is shown
 (in hex) only with -with-data, for at most 50 sessions.
 ` + auditNote,
-		flags:   []string{"prefix", "limit", "raw", "with-data"},
+		flags:   listFlags,
 		timeout: readTimeout,
 		run:     list,
 	}
+}
+
+// defaultListLimit is the number of sessions or records that are listed without -limit.
+const defaultListLimit = 100
+
+func listFlags(set *config.Set, o *options) {
+	o.limit = defaultListLimit
+	set.String(&o.prefix, "prefix", "P", "a prefix of an ID", "list only IDs with this prefix")
+	set.Count(&o.limit, admin.MaxList, "limit", "maximum number of sessions to list")
+	set.Bool(&o.raw, "raw", "read the prefix as literal text instead of hex")
+	set.Bool(&o.withData, "with-data", "also show the session data, which is secret")
+}
+
+// sessionIDFlags declares the flags of a command whose argument is a session ID.
+func sessionIDFlags(set *config.Set, o *options) {
+	set.Bool(&o.raw, "raw", "read the ID as literal text instead of hex")
 }
 
 // sessionID parses the command's only argument as a session ID. command is the name to use in usage errors.

@@ -39,10 +39,21 @@ its machine.
   tickets delete web             delete the set; servers get random local keys
 
 The secret keys are never shown.`,
-		flags:   []string{"every", "life", "drop-old"},
+		flags:   ticketsFlags,
 		timeout: changeTimeout,
 		run:     ticketKeys,
 	}
+}
+
+func ticketsFlags(set *config.Set, o *options) {
+	o.ticketOptions = ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}
+
+	set.Scope(config.Subcommand("tickets create"))
+	set.Duration(&o.every, "every", "the key rotation interval, 10s to 720h")
+	set.Duration(&o.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
+
+	set.Scope(config.Subcommand("tickets rotate"))
+	set.Bool(&o.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
 }
 
 func ticketKeys(ctx context.Context, c *call) error {

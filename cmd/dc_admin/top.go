@@ -15,6 +15,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/admin/web"
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
@@ -49,11 +50,19 @@ respond. BUSY is the machine's CPU utilization. A dash means that there is no me
 The last table shows the slowest requests of the last minute. Its "writes" row splits the average
 write latency of the slowest second into four stages: waiting for a log entry, writing it to the
 leader's disk, replicating it to a majority, and applying it.`,
-		flags:             []string{"once"},
+		flags:             topFlags,
 		timeout:           readTimeout,
 		timeoutPerRequest: true,
 		run:               top,
 	}
+}
+
+type topOptions struct {
+	once bool
+}
+
+func topFlags(set *config.Set, o *options) {
+	set.Bool(&o.once, "once", "print the overview once and exit")
 }
 
 func top(ctx context.Context, c *call) error {

@@ -14,7 +14,8 @@ func versionCommand() *command {
 		summary: "print the version of dc_admin",
 		about: `Prints the version of this program, as -version does. It does not contact a node. "dc_admin members"
 shows the versions of the nodes.`,
-		run: version,
+		ignores: connectionFlags("timeout"),
+		run:     version,
 	}
 }
 

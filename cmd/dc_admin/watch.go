@@ -47,11 +47,29 @@ With the argument "sessions", give -prefix in hex, or as literal text with -raw.
 If the node fails, dc_admin keeps trying the addresses in -connect, and resumes where it stopped. If
 no node has the events in between, it prints a line of the kind "missed". The node logs who made the
 request.`,
-		flags:             []string{"kinds", "db", "prefix", "raw", "limit"},
+		flags:             watchFlags,
 		timeout:           readTimeout,
 		timeoutPerRequest: true,
 		run:               watch,
 	}
+}
+
+type watchOptions struct {
+	kinds     string
+	maxEvents uint64 // 0 means no limit
+}
+
+func watchFlags(set *config.Set, o *options) {
+	set.String(&o.kinds, "kinds", "KIND,…", "a comma-separated list of kinds of event",
+		"print only these kinds of event")
+	addOneDatabase(set, o, "", "print only the changes of records in this database")
+	set.String(&o.prefix, "prefix", "P", "a prefix of an ID, key or channel",
+		"print only events whose ID, key or channel has this prefix")
+	set.Count(&o.maxEvents, admin.MaxList, "limit", "exit after this many events")
+	set.NoDefault("limit")
+
+	set.Scope(config.Subcommand("watch sessions"))
+	set.Bool(&o.raw, "raw", "read the prefix as literal text instead of hex")
 }
 
 // watchRequest returns the request for the events that the command line selects.
@@ -73,15 +91,19 @@ func (c *call) watchRequest() (req admin.WatchRequest, err error) {
 	if err != nil {
 		return req, err
 	}
-	if c.given("kinds") {
+	if c.set.Given("kinds") {
 		chosen, err := wire.ParseKinds(c.kinds)
 		if err != nil {
 			return req, config.Usagef("-kinds: %w", err)
 		}
 		kinds &= chosen
 	}
-	if c.given("db") {
-		kinds, req.DB = kinds&wire.RecordKinds, new(uint8(c.db[0]))
+	if c.set.Given("db") {
+		db, err := c.oneDatabase("watch")
+		if err != nil {
+			return req, err
+		}
+		kinds, req.DB = kinds&wire.RecordKinds, &db
 	}
 	if kinds == 0 {
 		return req, config.Usagef("no event can match: the argument, -kinds and -db exclude each other")
@@ -176,7 +198,7 @@ func (w *watcher) print(batch admin.EventBatch) {
 	for _, e := range batch.Events {
 		w.format(&out, now, e)
 		w.printed++
-		if w.given("limit") && w.printed == w.limit {
+		if w.printed == w.maxEvents {
 			w.finished = true
 			break
 		}

@@ -11,15 +11,6 @@ import (
 // the words typed so far after the flag. The last word is the prefix to complete.
 const completeFlag = "-complete"
 
-// A Completer supplies the shell completion rules of a tool that has subcommands.
-type Completer struct {
-	// Operands returns the candidates for the next operand, given the operands already typed.
-	Operands func(before []string) []string
-	// Refuses reports whether the subcommand named by operands rejects the given flag. Such a flag is not offered as a
-	// completion.
-	Refuses func(operands []string, flag string) bool
-}
-
 // shellCompletions maps an argument placeholder, such as DIR, to a marker, such as ":dirs". The marker tells the shell
 // to complete the value itself.
 var shellCompletions = map[string]string{"DIR": ":dirs", "FILE": ":files", "PATH": ":files", "USER": ":users",
@@ -37,7 +28,12 @@ func (s *Set) complete(w io.Writer, words []string) {
 			fmt.Fprintf(w, "%s\t%s\n", word, about)
 		}
 	}
-	operands, open := s.scanWords(words[:len(words)-1])
+	flags, operands := s.splitArgs(words[:len(words)-1])
+	hasCommand := s.selectCommand(operands)
+	var open *value // open is the flag whose value is being completed, if any.
+	if n := len(flags); n > 0 && !flags[n-1].hasValue {
+		open = s.flags[flags[n-1].name]
+	}
 	switch {
 	case open != nil && shellCompletions[open.arg] != "":
 		fmt.Fprintln(w, shellCompletions[open.arg])
@@ -47,39 +43,37 @@ func (s *Set) complete(w io.Writer, words []string) {
 		}
 	case open != nil:
 	case strings.HasPrefix(last, "-"):
-		for _, g := range s.groups {
-			for _, f := range g.flags {
-				if s.Completer.Refuses == nil || !s.Completer.Refuses(operands, f.name) {
-					about, _, _ := strings.Cut(f.usage, ";")
-					offer("-"+f.name, about)
-				}
+		for _, f := range s.flagsToOffer(operands, hasCommand) {
+			about, _, _ := strings.Cut(f.usage, ";")
+			if f.isAction && !hasCommand && s.hasCommands() {
+				about = "for " + s.commandsWith(f.name)
 			}
+			offer("-"+f.name, about)
 		}
 		offer("-version", "print the version")
 		offer("-help", "print this help")
-	case s.Completer.Operands != nil:
-		for _, word := range s.Completer.Operands(operands) {
+	case s.CompleteOperand != nil:
+		for _, word := range s.CompleteOperand(operands) {
 			offer(word, "")
 		}
 	}
 }
 
-// scanWords parses the command-line words that precede the word being completed. It returns the operands among them. If
-// the final word is a flag that needs a value, it also returns that flag.
-func (s *Set) scanWords(words []string) (operands []string, open *value) {
-	for _, word := range words {
-		name, isFlag := strings.CutPrefix(word, "-")
-		f := s.flags[strings.TrimPrefix(name, "-")]
-		switch {
-		case open != nil:
-			open = nil
-		case !isFlag:
-			operands = append(operands, word)
-		case f != nil && !f.isBool:
-			open = f
+// flagsToOffer returns the flags that may apply after the given operands, each name once. hasCommand says whether the
+// operands begin with a command.
+func (s *Set) flagsToOffer(operands []string, hasCommand bool) (flags []*value) {
+	for _, g := range s.groups {
+		subcommandMayFollow := len(operands) == 1 && g.belongsTo(operands)
+		if hasCommand && !subcommandMayFollow && !g.appliesTo(operands) {
+			continue
+		}
+		for _, f := range g.flags {
+			if s.flags[f.name] == f {
+				flags = append(flags, f)
+			}
 		}
 	}
-	return operands, open
+	return flags
 }
 
 // Shells returns the names of the shells that [Completion] supports.

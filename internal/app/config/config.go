@@ -27,8 +27,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"github.com/distcache/distcache/internal/base/textfile"
 )
 
 // ErrDone is returned by [Set.Parse] after it has printed the help or the version, when the tool should exit. [Exit]
@@ -123,8 +121,9 @@ func Exit(program string, err error, stderr io.Writer) int {
 type Set struct {
 	// Help prints the help text. operands are the non-flag arguments given with -h. The default calls [Set.Usage].
 	Help func(w io.Writer, operands []string)
-	// Completer customizes shell completion. Only tools that take operands need to set it.
-	Completer Completer
+	// CompleteOperand returns the shell's candidates for the next operand, given the operands already typed. Only
+	// tools that take operands need to set it.
+	CompleteOperand func(before []string) []string
 
 	program  string
 	intro    string
@@ -147,9 +146,12 @@ const (
 	file
 )
 
+// A group is one section of the help text.
 type group struct {
-	title string
-	flags []*value
+	title   string
+	flags   []*value
+	command string // command is the command that owns the flags, or "" if they are global.
+	scope   Scope
 }
 
 // New returns an empty Set for the named program. [Set.Usage] prints intro above the flags.
@@ -161,6 +163,9 @@ func New(program, intro string) *Set {
 
 // Group starts a new section of the help text. Flags added afterwards are listed under title.
 func (s *Set) Group(title string) { s.groups = append(s.groups, &group{title: title}) }
+
+// lastGroup returns the group to which new flags are added.
+func (s *Set) lastGroup() *group { return s.groups[len(s.groups)-1] }
 
 // File adds the flags -config, which names a configuration file, and -settings, which prints a template for that file.
 func (s *Set) File() {
@@ -254,55 +259,6 @@ func (s *Set) ParseFlags(args []string, stdout io.Writer) error {
 		err = Usagef("unexpected argument %q: settings are given as -flag value", operands[0])
 	}
 	return err
-}
-
-// parseArgs parses the command line. It returns the operands, the name of the help or version flag if one was given,
-// and the first error. It continues after an error, so that -h and -version work even if other flags are invalid.
-func (s *Set) parseArgs(args []string) (operands []string, infoFlag string, first error) {
-	s.source = commandLine
-	for len(args) > 0 {
-		arg := args[0]
-		args = args[1:]
-		if typed, _, _ := strings.Cut(textfile.NormalizeDash(arg), "="); s.flags[strings.TrimLeft(typed, "-")] != nil {
-			arg = textfile.NormalizeDash(arg)
-		}
-		if arg == "--" {
-			operands = append(operands, args...)
-			break
-		}
-		if len(arg) < 2 || arg[0] != '-' {
-			operands = append(operands, arg)
-			continue
-		}
-		name, val, has := strings.Cut(strings.TrimPrefix(arg[1:], "-"), "=")
-		var err error
-		switch f := s.flags[name]; {
-		case name == "h" || name == "help" || name == "?" || name == "version":
-			infoFlag = name
-		case f == nil:
-			err = fmt.Errorf("unknown flag -%s", name)
-			if nearest := s.nearestFlag(name); nearest != "" {
-				err = fmt.Errorf("%w: did you mean -%s?", err, nearest)
-			}
-		case !has && f.isBool:
-			err = s.set(f, "true")
-		case !has && len(args) == 0:
-			err = fmt.Errorf("-%s needs a value: it takes %s", name, f.takes)
-		case !has:
-			val, args = args[0], args[1:]
-			fallthrough
-		default:
-			if err = textfile.CheckArgument(val); err != nil {
-				err = fmt.Errorf("-%s has a value that %w", name, err)
-			} else {
-				err = s.set(f, val)
-			}
-		}
-		if first == nil {
-			first = err
-		}
-	}
-	return operands, infoFlag, first
 }
 
 // parseEnv reads environment variables for the flags that the command line did not set. Empty variables are ignored.

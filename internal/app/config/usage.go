@@ -20,12 +20,10 @@ const (
 // prints only the global flags.
 func (s *Set) Usage(w io.Writer) {
 	Text(w, s.intro)
-	s.Flags(w, s.globalFlags()...)
+	s.printFlags(w, func(g *group, _ *value) bool { return g.command == "" })
 	example := s.Variable(s.groups[0].flags[0].name)
 	flag := "Flags"
-	// A tool with subcommands (which sets Completer.Refuses) reads only its global flags from the environment. Say so
-	// in the help.
-	if s.Completer.Refuses != nil {
+	if s.hasCommands() {
 		flag = "Global flags"
 	}
 	last := flag + " can also be set with environment variables such as " + example
@@ -36,16 +34,9 @@ func (s *Set) Usage(w io.Writer) {
 	Text(w, last+".")
 }
 
-// globalFlags returns the names of the flags that do not belong to particular subcommands. A tool marks the flags of
-// its subcommands with [Set.MarkActions].
-func (s *Set) globalFlags() (names []string) {
-	hasSubcommands := s.Completer.Refuses != nil
-	for name, f := range s.flags {
-		if !hasSubcommands || !f.isAction {
-			names = append(names, name)
-		}
-	}
-	return names
+// CommandFlags prints the help for the named global flags, and for all flags of command.
+func (s *Set) CommandFlags(w io.Writer, command string, global ...string) {
+	s.printFlags(w, func(g *group, f *value) bool { return g.command == command || slices.Contains(global, f.name) })
 }
 
 // AppendUsage appends text to the description of the named flag. A program uses it for a flag that it shares with other
@@ -87,19 +78,20 @@ func Columns(w io.Writer, rows [][2]string) {
 	}
 }
 
-// Flags prints the help for the named flags, by group. With no names, it prints all flags.
-func (s *Set) Flags(w io.Writer, names ...string) {
-	wanted := func(f *value) bool { return len(names) == 0 || slices.Contains(names, f.name) }
+// printFlags prints the help for the wanted flags, by group.
+func (s *Set) printFlags(w io.Writer, wanted func(*group, *value) bool) {
 	left := len("-h, -help, -?")
-	for _, f := range s.flags {
-		if n := utf8.RuneCountInString(f.synopsis()); wanted(f) && n <= flagWidth {
-			left = max(left, n)
+	for _, g := range s.groups {
+		for _, f := range g.flags {
+			if n := utf8.RuneCountInString(f.synopsis()); wanted(g, f) && n <= flagWidth {
+				left = max(left, n)
+			}
 		}
 	}
 	for _, g := range s.groups {
 		title := "\n" + g.title + ":\n"
 		for _, f := range g.flags {
-			if wanted(f) {
+			if wanted(g, f) {
 				fmt.Fprint(w, title)
 				title = ""
 				printRow(w, left, f.synopsis(), f.description())

@@ -27,13 +27,16 @@ type value struct {
 	isList        bool // the flag is repeatable, and each value may be a list
 	repeatable    bool // the flag may be given several times, with one value each time
 	freeText      bool // the value may contain any characters
-	isAction      bool // the flag triggers an action and is valid only on the command line
+	isAction      bool // the flag is valid only on the command line: it is an action, or belongs to a command
 	hostDependent bool // the default depends on the machine
 	// from says where the flag was set: on the command line, in the environment or in the configuration file.
 	from source
 	// restatesDefault is true if the configuration file sets the flag to the value that the template shows.
 	restatesDefault bool
 	line            int // line is the number of the configuration file line that most recently set the flag.
+
+	lastArg    string // lastArg is the flag's last value on the command line.
+	overridden bool   // overridden is true if a value on the command line has replaced a different value there.
 }
 
 // ErrInvalidValue is returned by a flag's set function to reject a value without further detail. The user then sees a
@@ -70,11 +73,15 @@ func (s *Set) add(name, usage, deflt string, v *value) {
 	v.name = name
 	v.usage = usage
 	v.defaultText = deflt
+	if other := s.flags[name]; other != nil && other.isBool != v.isBool {
+		panic("config: -" + name + " is declared both with and without a value") // See rule 2 in command.go.
+	}
 	s.flags[name] = v
 	if len(s.groups) == 0 {
 		s.Group("Flags")
 	}
-	g := s.groups[len(s.groups)-1]
+	g := s.lastGroup()
+	v.isAction = g.command != ""
 	g.flags = append(g.flags, v)
 }
 
@@ -122,14 +129,7 @@ func (s *Set) Bool(p *bool, name, usage string) {
 // flag is valid only on the command line, not in the environment or the configuration file.
 func (s *Set) Action(p *bool, name, usage string) {
 	s.Bool(p, name, usage)
-	s.MarkActions(name)
-}
-
-// MarkActions makes the named flags valid only on the command line, like flags added with [Set.Action].
-func (s *Set) MarkActions(names ...string) {
-	for _, name := range names {
-		s.flags[name].isAction = true
-	}
+	s.flags[name].isAction = true
 }
 
 // MarkRepeatable allows the named flags to appear more than once in a configuration file, with one value per line.
