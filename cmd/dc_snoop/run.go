@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/app/daemon"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/internal/tls/tlsprobe"
@@ -106,6 +107,8 @@ func (o *options) configureTLS(log *slog.Logger) error {
 	if err := o.tls.CanConnect(o.server); err != nil {
 		return err
 	}
+	config.WarnPlain(log, "-server", o.server)
+	config.WarnPlain(log, "-listen", o.listen)
 	o.tls.ConfigureDialing(o.server)
 	return o.tls.ConfigureListeners("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin)
 }

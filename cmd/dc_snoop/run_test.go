@@ -63,6 +63,19 @@ func TestRun(t *testing.T) {
 	}
 }
 
+func TestWarnsOfPlaintextOnTheNetwork(t *testing.T) {
+	for flags, want := range map[string]bool{
+		"-listen :9002 -server 127.0.0.1:9001":          true,
+		"-listen 127.0.0.1:9002 -server 127.0.0.1:9001": false,
+	} {
+		var log strings.Builder
+		testutil.OK(t, run(t.Context(), strings.Fields("-check "+flags), io.Discard, &log))
+		if strings.Contains(log.String(), "unencrypted") != want {
+			t.Errorf("%s: got %q", flags, &log)
+		}
+	}
+}
+
 func TestAddressInUse(t *testing.T) {
 	l := cache(t)
 	free := filepath.Join(t.TempDir(), "sock")
