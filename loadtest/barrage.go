@@ -128,6 +128,7 @@ func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 		defer closeStore(w.store)
 		workers[i] = w
 	}
+	b.started.Store(uint64(cfg.Workers))
 	start := time.Now()
 	var wg sync.WaitGroup
 	for _, w := range workers {
@@ -148,7 +149,7 @@ func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 type barrage struct {
 	cfg     BarrageConfig
 	stop    context.CancelCauseFunc
-	started atomic.Uint64 // started counts the operations that all workers together have started.
+	started atomic.Uint64 // started counts the operations that have been assigned to workers.
 	live    atomic.Int64  // live counts the sessions that the workers expect to exist in the store.
 	out     sync.Mutex
 }
@@ -194,8 +195,8 @@ func (w *checker) run(ctx context.Context) {
 	if w.cfg.State {
 		defer w.eraseAll()
 	}
-	for ctx.Err() == nil {
-		w.number = w.started.Add(1)
+	// Each worker's first operation is reserved, so that fast workers cannot leave another worker's store untested.
+	for w.number = uint64(w.worker) + 1; ctx.Err() == nil; w.number = w.started.Add(1) {
 		if w.number > w.cfg.Ops {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -122,6 +123,7 @@ func NewBench(ctx context.Context, cfg BenchConfig) (*Bench, error) {
 		if b.up, err = reachableAddresses(ctx, cfg.Addresses); err != nil {
 			return nil, err
 		}
+		b.warnOfUnreachableServers()
 	}
 	if !cfg.Mix.reads() && !cfg.Mix.state() {
 		b.Sessions = 0
@@ -132,6 +134,15 @@ func NewBench(ctx context.Context, cfg BenchConfig) (*Bench, error) {
 		}
 	}
 	return b, nil
+}
+
+// warnOfUnreachableServers names the servers that did not accept a connection before the run.
+func (b *Bench) warnOfUnreachableServers() {
+	for _, a := range b.Addresses {
+		if b.Say != nil && !slices.Contains(b.up, a) {
+			b.Say(fmt.Sprintf("warning: cannot connect to %s: its workers use the other servers", a))
+		}
+	}
 }
 
 // Run performs one measurement, using the sessions that NewBench has preloaded.

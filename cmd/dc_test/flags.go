@@ -94,8 +94,9 @@ func newOptions() (*options, *config.Set) {
 		})
 	set.Bool(&o.persistent, "persistent", "reuse connections instead of opening one per request")
 	set.Count(&o.workers, loadtest.MaxWorkers, "workers",
-		fmt.Sprintf("number of concurrent workers, each with its own sessions and connection, up to %d; with "+
-			"-bench the default is %d", loadtest.MaxWorkers, benchWorkers))
+		fmt.Sprintf("number of concurrent workers, each with its own sessions and connection, up to %d; the "+
+			"default is one per server, or %d with -bench", loadtest.MaxWorkers, benchWorkers))
+	set.NoDefault("workers")
 	set.Group("TLS session resumption")
 	set.List("resume", "HOST:PORT", "a comma-separated list of HOST:PORT",
 		"test whether these TLS servers resume each other's sessions; exit with status 1 if any does not",
@@ -192,6 +193,8 @@ func (o *options) finish(set *config.Set) error {
 		setDefault(set, "timeout", &o.timeout, benchTimeout)
 		o.timeoutGiven = set.Given("timeout")
 		o.persistent = o.persistent || o.pipeline > 1
+	} else {
+		setDefault(set, "workers", &o.workers, uint64(min(len(o.connect), loadtest.MaxWorkers)))
 	}
 	usesOneConnection := o.persistent && o.workers == 1 && !o.bench && len(o.connect) == 1
 	for _, a := range o.connect {

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
@@ -36,11 +38,31 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := opts.tls.Load(0, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
 		return err
 	}
+	opts.warnOfUntestedServers(stderr)
 	opts.tls.ConfigureDialing(opts.connect)
 	if opts.bench {
 		return bench(ctx, opts, stdout, stderr)
 	}
 	return check(ctx, opts, stdout)
+}
+
+// warnOfUntestedServers names the servers for which there are too few workers or operations. Servers get their workers
+// in the order of -connect.
+func (o *options) warnOfUntestedServers(stderr io.Writer) {
+	flag, tested := "-workers", o.workers
+	if !o.bench && o.ops < tested {
+		flag, tested = "-ops", o.ops
+	}
+	var untested []string
+	for _, a := range o.connect {
+		if uint64(slices.Index(o.connect, a)) >= tested {
+			untested = append(untested, a.String())
+		}
+	}
+	if len(untested) > 0 {
+		fmt.Fprintf(stderr, "%s: warning: %s %d is too low to test %s\n", program, flag, tested,
+			strings.Join(untested, ", "))
+	}
 }
 
 func check(ctx context.Context, o *options, stdout io.Writer) error {

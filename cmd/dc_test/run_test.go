@@ -89,6 +89,49 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+func TestEveryServerIsTestedOrNamed(t *testing.T) {
+	benchByCount(t)
+	up := serve(t, newMemory(t))
+	down := "UNIX:" + filepath.Join(t.TempDir(), "down")
+	other := serve(t, newMemory(t))
+	for _, test := range []struct {
+		second, flags string
+		status        int
+		want          string
+	}{
+		{down, "", 1, down},
+		{down, "-persistent", 1, down},
+		{down, "-workers 1", 0, "-workers 1 is too low to test " + down},
+		{other, "-ops 1", 0, "-ops 1 is too low to test " + other},
+		{down, "-bench -sessions 5", 0, "warning: cannot connect to " + down},
+		{other, "-ops 2", 0, ""},
+		{up, "-ops 2 -workers 1", 0, ""},
+	} {
+		status, _, errs := dcTest(t.Context(), append(strings.Fields(test.flags), "-connect", up+","+test.second)...)
+		if status != test.status || !strings.Contains(errs, test.want) || test.want == "" && errs != "" {
+			t.Errorf("%q: got status %d and %q, want %d and %q", test.flags, status, errs, test.status, test.want)
+		}
+	}
+}
+
+func TestFirstOperationsAreReserved(t *testing.T) {
+	hangsUp := testutil.Listen(t, "unix")
+	go func() {
+		for {
+			c, err := hangsUp.Accept()
+			if err != nil {
+				return
+			}
+			c.Close()
+		}
+	}()
+	// The single operation belongs to the first server, however many workers compete for it.
+	servers := testutil.At(t, hangsUp).String() + strings.Repeat(","+serve(t, newMemory(t)), 20)
+	if status, out, _ := dcTest(t.Context(), "-connect", servers, "-ops", "1"); status != 1 {
+		t.Errorf("status %d\n%s", status, out)
+	}
+}
+
 // A forgetfulStore acknowledges every Add without storing the session.
 type forgetfulStore struct{ *store.Memory }
 
