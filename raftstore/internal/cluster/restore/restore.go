@@ -110,21 +110,29 @@ type Options struct {
 	ProtectsInternal bool // ProtectsInternal is set if internal records do not count towards the limits.
 }
 
-// Run replaces all data with the items of a backup. It returns the number of items read from the backup, the number
-// that the cluster now stores, and how many of the stored items are records. Unless discard is true, it refuses to
-// overwrite a cluster that has data.
-func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (read uint64, live, records int,
-	err error) {
+// Counts holds the numbers of items of a restore.
+type Counts struct {
+	Read      uint64 // the items in the backup
+	Stored    int    // the items that the cluster now stores
+	Records   int    // how many of the stored items are records
+	KeyErased uint64 // the unexpired items that were skipped because their encryption keys are erased
+}
+
+// Run replaces all data with the items of a backup. Unless discard is true, it refuses to overwrite a cluster that has
+// data.
+func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (Counts, error) {
 	id := make([]byte, 8)
 	rand.Read(id)
 	if err := o.Log.stage(ctx, id, nil); err != nil { // an empty stage operation begins the restore
-		return 0, 0, 0, err
+		return Counts{}, err
 	}
 	replace := func(ctx context.Context, count uint64) (int, error) {
 		return o.Log.Replace(ctx, entry.Op{Kind: entry.Replace, ID: id, Data: entry.AppendReplace(nil, count, discard)})
 	}
 	t := tally{expired: make(map[treeID]bool)}
-	if err = o.stageAll(ctx, id, from, &t); err == nil {
+	var live int
+	err := o.stageAll(ctx, id, from, &t)
+	if err == nil {
 		live, err = replace(ctx, t.items+t.pages)
 	}
 	switch {
@@ -135,13 +143,14 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 		const givenUp = math.MaxUint64
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
 	}
-	return t.items, live, min(t.records, live), err
+	return Counts{Read: t.items, Stored: live, Records: min(t.records, live), KeyErased: t.keyErased}, err
 }
 
 // A tally counts what has been read from a backup.
 type tally struct {
 	items, pages uint64 // items counts sessions and records
 	records      int    // the number of unexpired records
+	keyErased    uint64 // see Counts
 	live, bytes  uint64 // number and total size of the items that count towards the limits; bytes includes their pages
 	// expired holds the trees whose roots have expired. A backup is sorted by expiry time, so these roots precede all
 	// pages.
@@ -227,6 +236,11 @@ func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]b
 			return err
 		}
 		one.Expiry = backup.Shift(one.Expiry, o.Ahead)
+		wasLive := one.Expiry > now
+		one.Expiry = o.readableUntil(&one, now)
+		if wasLive && one.Expiry <= now && !one.IsPage() {
+			t.keyErased++
+		}
 		if err := o.prepare(&one, seals); err != nil {
 			return err
 		}
@@ -249,6 +263,25 @@ func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]b
 		}
 		piece = one.Append(piece)
 	}
+}
+
+// readableUntil returns the expiry time of r, limited to the lifetime of the key that encrypted r. It returns 0 if the
+// key is erased by the log time now. The key ends first only if the log time or the key file has jumped ahead since the
+// backup.
+func (o *Options) readableUntil(r *backup.Record, now uint64) uint64 {
+	if !r.Sealed {
+		return r.Expiry
+	}
+	end, expires := seal.KeyEnd(r.Data)
+	switch {
+	case o.Sealing.HasErasedKey(r.Data):
+		return 0
+	case !expires || r.Expiry < end:
+		return r.Expiry
+	case end-1 <= now:
+		return 0
+	}
+	return end - 1
 }
 
 // prepare validates the backup item r, and encrypts it if it is plaintext and the parameter seals is true. It returns

@@ -113,7 +113,8 @@ func namespace(in state.Space, t wire.Type) byte { return byte(in) + byte(t)*32 
 
 // Open returns an item's plaintext, decrypting it if necessary. A session that cannot be decrypted is reported as
 // missing, and its client falls back to a full TLS handshake. For a record Open returns an error instead, because a
-// client that was told that the record is missing might recreate it.
+// client that was told that the record is missing might recreate it. An item whose key has been erased is always
+// reported as missing, with wire.NotOK.
 func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) {
 	if !d.Sealed {
 		return d.Bytes, nil
@@ -125,7 +126,8 @@ func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) 
 			return data, nil
 		}
 	}
-	if errors.Is(err, seal.ErrForgotten) { // the key was erased on schedule, so the item is about to expire anyway
+	if errors.Is(err, seal.ErrForgotten) {
+		s.queueIfKeyless(in, id, d)
 		return nil, wire.NotOK
 	}
 	s.noteUnopened(d.Bytes, err)

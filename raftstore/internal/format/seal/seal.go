@@ -509,6 +509,25 @@ func RingOf(sealed []byte) (RingID, error) {
 	return id, err
 }
 
+// KeyEnd returns the time, in Unix milliseconds, at which the key that encrypted sealed is destroyed. expires is false
+// if the key is never destroyed, or if sealed is malformed.
+func KeyEnd(sealed []byte) (end uint64, expires bool) {
+	_, end, err := header(sealed)
+	return end, err == nil && end != 0 && end&longLivedFlag == 0
+}
+
+// Forgotten reports whether k has destroyed the key that encrypted sealed.
+func (k *Keys) Forgotten(sealed []byte) bool {
+	id, end, err := header(sealed)
+	if err != nil || end&longLivedFlag != 0 {
+		return false
+	}
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	r := k.ring(id)
+	return r != nil && end <= r.epoch*r.length
+}
+
 func header(sealed []byte) (id RingID, end uint64, err error) {
 	if len(sealed) < Overhead || sealed[0] != version {
 		return id, 0, ErrFormat

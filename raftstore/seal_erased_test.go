@@ -1,0 +1,106 @@
+package raftstore
+
+import (
+	"bytes"
+	"path/filepath"
+	"reflect"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// openWithLogin opens a store with encryption and the record "login". The record lives for a day, but its encryption
+// key only for an hour or two, as after a restore by version 0.9.0. The store's clock is ahead by the given offset.
+func openWithLogin(t *testing.T, ahead *atomic.Int64) *Store {
+	cfg := Config{Dir: t.TempDir(), Name: "n1", Seal: filepath.Join(t.TempDir(), "seal.key")}
+	_, err := CreateSealKey(cfg.Seal, time.Hour)
+	testutil.OK(t, err)
+	cfg.wallClock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	s, err := Open(cfg)
+	testutil.OK(t, err)
+	t.Cleanup(func() { s.Close() })
+	testutil.OK(t, s.CheckWide(t.Context()))
+
+	r := backup.Record{State: true, Sealed: true, ID: []byte("login"), Expiry: s.sealing.Expiry(24 * time.Hour)}
+	r.Data, err = s.sealing.SealUntil(state.Records, wire.TypeString, r.ID, []byte("x"), s.sealing.Expiry(time.Hour))
+	testutil.OK(t, err)
+	id := bytes.Repeat([]byte{1}, 8)
+	for _, op := range []entry.Op{
+		{Kind: entry.Stage, ID: id},
+		{Kind: entry.Stage, ID: id, Data: r.Append(nil)},
+		{Kind: entry.Replace, ID: id, Data: entry.AppendReplace(nil, 1, true)},
+	} {
+		_, err := s.writeClusterOp(t.Context(), op)
+		testutil.OK(t, err)
+	}
+	return s
+}
+
+// loginReads has one function per way of reading a record. Each reports whether "login" reads as missing.
+var loginReads = map[string]func(*testing.T, *Store) bool{
+	"Load": func(t *testing.T, s *Store) bool {
+		r, err := s.Load(t.Context(), []byte("login"), true)
+		return err == wire.NotOK && r.Version == 0
+	},
+	"Batch": func(t *testing.T, s *Store) bool {
+		results := s.Batch(t.Context(), []*store.Request{{Op: store.Load, ID: []byte("login")}})
+		return reflect.DeepEqual(results[0], store.Result{Err: wire.NotOK})
+	},
+	"Read": func(t *testing.T, s *Store) bool {
+		records, err := s.Read(t.Context(), []store.Name{{Key: "login"}}, store.Values)
+		return err == nil && records[0].Version == 0
+	},
+}
+
+func TestRecordThatOutlivesItsKeyIsMissing(t *testing.T) {
+	for name, isMissing := range loginReads {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			var ahead atomic.Int64
+			s := openWithLogin(t, &ahead)
+			if isMissing(t, s) {
+				t.Fatal("the record is missing although its key exists")
+			}
+			ahead.Store(int64(3 * time.Hour))
+			testutil.Eventually(t, "the key is erased", func() bool {
+				rings, err := ShowSealKey(s.cfg.Seal)
+				return err == nil && time.Until(rings[0].Until) > 2*time.Hour
+			})
+			if !isMissing(t, s) {
+				t.Error("the record does not read as missing")
+			}
+			testutil.Eventually(t, "the record can be created again", func() bool {
+				_, err := s.Put(t.Context(), []byte("login"), wire.Record{}, wire.Condition{If: wire.IfAbsent})
+				return err == nil
+			})
+		})
+	}
+}
+
+// TestKeyErasedEarlyDeletesNothing checks that a node whose key file is ahead of the log time keeps the records that it
+// cannot decrypt, because other nodes may still have their keys.
+func TestKeyErasedEarlyDeletesNothing(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := openWithLogin(t, new(atomic.Int64))
+		keys, err := seal.Open(s.cfg.Seal)
+		testutil.OK(t, err)
+		defer keys.Close()
+		testutil.OK(t, keys.Advance(s.sealing.Expiry(3*time.Hour)))
+		testutil.OK(t, s.ReloadSeal())
+		for name, isMissing := range loginReads {
+			if !isMissing(t, s) {
+				t.Errorf("%s: the record does not read as missing", name)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		_, err = s.Load(t.Context(), []byte("login"), false)
+		testutil.OK(t, err)
+	})
+}
