@@ -76,7 +76,8 @@ func backup(ctx context.Context, c *call) error {
 		})
 	}
 	if path == "-" {
-		if err := write(c.out); err != nil {
+		out := &contextWriter{ctx: ctx, w: c.out} // Unlike other output, a backup is subject to -timeout.
+		if err := write(out); err != nil {
 			return err
 		}
 		fmt.Fprintln(c.stderr, backupContents(info))
@@ -205,25 +206,12 @@ func openBackup(path string) (*os.File, error) {
 
 // readBackup reads and validates the whole backup in f, showing progress, and returns its summary.
 func (c *call) readBackup(ctx context.Context, f io.Reader) (raftstore.BackupInfo, error) {
-	r := &contextReader{ctx, watchedReader{f, &c.activity}}
+	r := &contextReader{ctx: ctx, r: watchedReader{f, &c.activity}}
 	info, err := raftstore.ReadBackup(r, c.progressPrinter(func(n uint64) string {
 		return fmt.Sprintf("checking: %d sessions", n)
 	}))
 	c.clearProgress()
 	return info, err
-}
-
-// A contextReader is a reader whose reads fail once ctx is done.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (u *contextReader) Read(b []byte) (int, error) {
-	if err := u.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return u.r.Read(b)
 }
 
 func (c *call) verifyBackup(ctx context.Context, path string) error {

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -38,9 +39,12 @@ func (c *call) confirm(ctx context.Context, text string, action func(context.Con
 func (c *call) prompt(text string) error {
 	defer c.activity.pause()()
 	fmt.Fprintf(c.stderr, "%s Continue? [y/N] ", text)
-	answer, err := bufio.NewReader(c.promptInput).ReadString('\n')
+	answer, err := bufio.NewReader(&contextReader{ctx: c.untimed, r: c.promptInput}).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(c.stderr)
+	}
+	if c.untimed.Err() != nil {
+		return errors.New("interrupted: nothing was changed")
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":

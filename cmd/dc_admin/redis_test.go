@@ -73,6 +73,7 @@ func TestRedisCopyFailsIfTargetEvicts(t *testing.T) {
 	}
 	expectRedisFailure(t, "login:", "compare", source, target, "-with-data")
 	expectRedisFailure(t, `"ok": false`, "compare", source, target, "-json")
+	expectRedisFailure(t, "database 0: 10 failed", "compare", source, target, "-db", "0", "-db", "2")
 	mustRun(t, "redis", "compare", source, target, "-db", "1,2")
 }
 

@@ -62,7 +62,7 @@ func restore(ctx context.Context, c *call) error {
 		}
 	}
 	hadRules := c.hasAccessRules(ctx)
-	done, err := c.node.Restore(ctx, c.uploadReader(f, all), c.discard)
+	done, err := c.node.Restore(ctx, c.uploadReader(ctx, f, all), c.discard)
 	c.clearProgress()
 	if err != nil {
 		return err
@@ -75,7 +75,18 @@ func restore(ctx context.Context, c *call) error {
 			"\"%[1]s access list\"\n", program)
 	}
 	defer c.warnOfStaleCaches(ctx, done)
+	defer c.warnOfErasedKeys(done)
 	return c.printRestored(ctx, done)
+}
+
+// warnOfErasedKeys explains why a restore has skipped entries that had not expired.
+func (c *call) warnOfErasedKeys(done raftstore.Restored) {
+	if done.KeyErased == 0 {
+		return
+	}
+	c.warnf("%d unexpired entries were skipped, because the seal keys that encrypted them have been erased. The "+
+		`nodes' clocks were probably ahead at some time. See "Restore after a clock jump" in encryption.md.`,
+		done.KeyErased)
 }
 
 // warnOfStaleCaches tells the operator to clear the caches that a restore has brought back. Their applications have
@@ -111,7 +122,7 @@ func (c *call) hasAccessRules(ctx context.Context) bool {
 
 // uploadReader returns a reader of f that shows upload progress on the terminal. size is the file's size in bytes, or 0
 // if it is unknown.
-func (c *call) uploadReader(f *os.File, size int64) io.Reader {
+func (c *call) uploadReader(ctx context.Context, f *os.File, size int64) io.Reader {
 	show := c.progressPrinter(func(n uint64) string {
 		if size == 0 {
 			return bytesize.Format(int64(n)) + " sent"
@@ -120,7 +131,7 @@ func (c *call) uploadReader(f *os.File, size int64) io.Reader {
 	})
 	// Wrap the file to track progress. The wrapper also hides the file's Close method, which the HTTP client would
 	// otherwise call.
-	r := watchedReader{f, &c.activity}
+	r := &contextReader{ctx: ctx, r: watchedReader{f, &c.activity}}
 	if show == nil {
 		return r
 	}
@@ -149,5 +160,9 @@ func (c *call) printRestored(ctx context.Context, done raftstore.Restored) error
 			there = fmt.Sprintf("%d sessions and records", done.Sessions)
 		}
 	}
-	return c.printSuccess("Restored %s. Skipped %d expired entries.", there, done.Read-uint64(done.Sessions))
+	skipped := fmt.Sprintf("%d expired entries", done.Read-uint64(done.Sessions)-done.KeyErased)
+	if done.KeyErased > 0 {
+		skipped += fmt.Sprintf(", and %d whose seal keys are erased", done.KeyErased)
+	}
+	return c.printSuccess("Restored %s. Skipped %s.", there, skipped)
 }

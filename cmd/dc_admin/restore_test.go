@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
+	"io"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -29,4 +32,21 @@ func TestRestoreWarnsOfStaleCaches(t *testing.T) {
 		testutil.OK(t, err)
 	}
 	testutil.Golden(t, "restore-caches.golden", backUpAndRestore())
+}
+
+// A jumpedNode reports that a restore has skipped entries whose keys were erased.
+type jumpedNode struct{ storeNode }
+
+func (jumpedNode) Restore(_ context.Context, backup io.Reader, _ bool) (raftstore.Restored, error) {
+	_, err := io.Copy(io.Discard, backup)
+	return raftstore.Restored{Read: 10, Sessions: 1, KeyErased: 7}, err
+}
+
+func TestRestoreExplainsErasedKeys(t *testing.T) {
+	serve(t, jumpedNode{storeNode{withSessions(t, "alpha")}})
+	file := filepath.Join(t.TempDir(), "backup")
+	mustRun(t, "backup", file)
+	var out strings.Builder
+	testutil.OK(t, run(t.Context(), []string{"restore", file}, &out, &out))
+	testutil.Golden(t, "restore-erased.golden", out.String())
 }

@@ -133,7 +133,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts.tls.ConfigureDialing(opts.connect)
 	c := &call{options: opts, operands: operands[1:], stderr: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
 		terminal: terminalOf(stderr) != nil, promptInput: terminalInput(stderr), interrupted: cmd.interruptHint()}
-	c.out = watchedWriter{stdout, &c.activity}
+	c.out = watchedWriter{&contextWriter{ctx: ctx, w: stdout}, &c.activity}
 	for _, warning := range warnings {
 		c.warnf("%s", warning)
 	}

@@ -78,8 +78,8 @@ func (f writerFunc) Write(b []byte) (int, error) {
 }
 
 // firstNoticeOf runs dc_admin with args until it prints a "still running" notice that contains the string want. It then
-// cancels the command, calls the given callback, and returns the command's error message.
-func firstNoticeOf(t *testing.T, want string, interrupt func(), args ...string) string {
+// cancels the command, and returns the command's error message.
+func firstNoticeOf(t *testing.T, want string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
@@ -87,7 +87,6 @@ func firstNoticeOf(t *testing.T, want string, interrupt func(), args ...string) 
 	err := run(ctx, args, io.Discard, writerFunc(func(text string) {
 		if notices += text; strings.Contains(notices, want) {
 			cancel()
-			interrupt()
 		}
 	}))
 	if !strings.HasPrefix(notices, "dc_admin: still running after ") || !strings.Contains(notices, want) {
@@ -106,27 +105,32 @@ func TestStallNotices(t *testing.T) {
 	serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleCandidate},
 		members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleCandidate},
 			{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "refused"}}}})
-	got := firstNoticeOf(t, "waiting for the cluster to have a leader: 1 of 2 voters", func() {}, "backup", file)
+	got := firstNoticeOf(t, "waiting for the cluster to have a leader: 1 of 2 voters", "backup", file)
 	if !strings.Contains(got, file+" is unchanged") {
 		t.Errorf("the error does not name the file: %s", got)
 	}
 
 	serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1",
 		Doing: "compacting its files"}}})
-	firstNoticeOf(t, "n1 is compacting its files", func() {}, "compact")
+	firstNoticeOf(t, "n1 is compacting its files", "compact")
 
-	r, w, err := os.Pipe()
-	testutil.OK(t, err)
-	defer r.Close()
+	serve(t, storeNode{withSessions(t, "alpha")})
 	stdin := os.Stdin
 	t.Cleanup(func() { os.Stdin = stdin })
-	os.Stdin = r
-	defer time.AfterFunc(testutil.Timeout, func() { w.Close() }).Stop()
-	firstNoticeOf(t, "waiting for input", func() { w.Close() }, "backup", "-verify", "-")
+	for _, args := range []string{"backup -verify -", "restore -"} {
+		r, w, err := os.Pipe()
+		testutil.OK(t, err)
+		defer w.Close()
+		os.Stdin = r
+		got := firstNoticeOf(t, "waiting for input", strings.Fields(args)...)
+		if !strings.HasPrefix(got, "dc_admin: interrupted\n") {
+			t.Errorf("%s: got %s", args, got)
+		}
+	}
 
 	diagnosisTimeout = time.Millisecond
 	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
 	for _, args := range []string{"status", "members", "top", "list", "records", "tickets", "join a:1", "leave"} {
-		firstNoticeOf(t, " does not respond", func() {}, append(strings.Fields(args), "-timeout", "1h")...)
+		firstNoticeOf(t, " does not respond", append(strings.Fields(args), "-timeout", "1h")...)
 	}
 }

@@ -160,6 +160,9 @@ func watch(ctx context.Context, c *call) error {
 			node.Close()
 		}
 	}
+	if errors.Is(w.outErr, context.Canceled) {
+		return nil // Ctrl-C is the normal end, even while the output is blocked.
+	}
 	return w.outErr
 }
 
