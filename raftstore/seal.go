@@ -34,7 +34,6 @@ func (s *Store) openSealing() (err error) {
 		Others:     s.others,
 		HandOver:   s.handOver,
 		Reseal:     s.resealRecord,
-		Delete:     s.deleteVersion,
 		AppendNoop: s.appendNoop,
 		Fail:       s.end,
 	})
@@ -89,15 +88,6 @@ func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 	p := entry.Part{Reseal: true, Part: wire.Part{Do: wire.DoStore, DB: name.In.DB(), Key: name.ID, Record: r,
 		If: wire.Condition{If: wire.IfVersion, Version: r.Version}}}
 	_, err = s.commit(ctx, []entry.Part{p})
-	return err
-}
-
-// deleteVersion deletes the named record if it has the given version.
-func (s *Store) deleteVersion(ctx context.Context, name state.Name, version uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.Change)
-	defer cancel()
-	unchanged := wire.Condition{If: wire.IfVersion, Version: version}
-	_, err := s.Commit(ctx, []wire.Part{{Do: wire.DoErase, DB: name.In.DB(), Key: name.ID, If: unchanged}})
 	return err
 }
 

@@ -127,7 +127,6 @@ func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) 
 		}
 	}
 	if errors.Is(err, seal.ErrForgotten) {
-		s.queueIfKeyless(in, id, d)
 		return nil, wire.NotOK
 	}
 	s.noteUnopened(d.Bytes, err)

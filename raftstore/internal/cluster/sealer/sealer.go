@@ -3,7 +3,7 @@
 //
 // Data is encrypted where a write enters the store and decrypted where a read leaves it. Everything in between holds
 // only ciphertext: the Raft log, the state file, snapshots, and messages between nodes. Package seal manages the keys.
-// The invariants are described in rings.go, missing.go, keyless.go, reseal.go and clean.go.
+// The invariants are described in rings.go, missing.go, reseal.go and clean.go.
 package sealer
 
 import (
@@ -45,8 +45,6 @@ type Options struct {
 	HandOver func(ctx context.Context, to string) error
 	// Reseal re-encrypts a record with the current key, unless the record is modified concurrently.
 	Reseal func(context.Context, state.Name) error
-	// Delete deletes a record if it still has the given version.
-	Delete func(ctx context.Context, name state.Name, version uint64) error
 	// AppendNoop commits a Raft log entry that changes nothing.
 	AppendNoop func(context.Context) error
 	// Fail stops the node after a fatal error.
@@ -60,7 +58,6 @@ type Sealer struct {
 	keys    *seal.Keys      // keys is nil if the node has no key file.
 	warnLog *ratelog.Logger // warnLog rate-limits warnings about encryption and decryption failures.
 	decided atomic.Pointer[decision]
-	keyless chan keylessRecord // keyless is the queue of records to delete; see keyless.go.
 	// warnNoSpace ensures that the warning about records that stay plaintext for lack of space is logged only once.
 	warnNoSpace sync.Once
 
@@ -70,8 +67,7 @@ type Sealer struct {
 
 // New returns a Sealer, and loads o.KeyFile if it is set.
 func New(o Options) (*Sealer, error) {
-	s := &Sealer{Options: o, warnLog: ratelog.New(o.Logger), logged: make(map[string]string),
-		keyless: make(chan keylessRecord, maxQueuedKeyless)}
+	s := &Sealer{Options: o, warnLog: ratelog.New(o.Logger), logged: make(map[string]string)}
 	id := s.Dir.Identity()
 	if s.KeyFile == "" {
 		if !id.Sealing && id.SealedSince == nil {
@@ -120,6 +116,9 @@ func (s *Sealer) HasRing(id seal.RingID) bool {
 	return s.keys != nil && slices.ContainsFunc(s.keys.Rings(), func(r seal.RingInfo) bool { return r.ID == id })
 }
 
+// HasErasedKey reports whether this node has erased the key that encrypted the given data.
+func (s *Sealer) HasErasedKey(sealed []byte) bool { return s.keys != nil && s.keys.Forgotten(sealed) }
+
 // Reload rereads the key file, in which key rings may have been added or dropped. A new ring is used for encryption
 // once all members have it.
 func (s *Sealer) Reload() error {
@@ -133,12 +132,10 @@ func (s *Sealer) Reload() error {
 // follows the members of its next cluster.
 func (s *Sealer) Reset() { s.decided.Store(nil) }
 
-// Run starts the background tasks, which re-encrypt records, delete records that have outlived their keys, and purge
-// plaintext from the node's files. They run until the replica n stops. The caller must pass the results of polling the
-// other members to the returned watcher.
+// Run starts two background tasks: one re-encrypts records, and the other purges plaintext from the node's files. Both
+// run until the replica n stops. The caller must pass the results of polling the other members to the returned watcher.
 func (s *Sealer) Run(n *replica.Replica) probe.Watcher {
 	n.Go(func() { s.resealLoop(n) })
-	n.Go(func() { s.deleteKeylessLoop(n) })
 	n.Go(func() { newCleaner(s, n).run() })
 	return &watcher{Sealer: s, n: n}
 }

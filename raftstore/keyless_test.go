@@ -3,7 +3,6 @@ package raftstore
 import (
 	"bytes"
 	"path/filepath"
-	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -51,8 +50,12 @@ var loginReads = map[string]func(*testing.T, *Store) bool{
 		return err == wire.NotOK && r.Version == 0
 	},
 	"Batch": func(t *testing.T, s *Store) bool {
-		results := s.Batch(t.Context(), []*store.Request{{Op: store.Load, ID: []byte("login")}})
-		return reflect.DeepEqual(results[0], store.Result{Err: wire.NotOK})
+		request := &store.Request{Op: store.Load, ID: []byte("login")}
+		result := s.Batch(t.Context(), []*store.Request{request})[0]
+		if result.Err == store.ErrAlone {
+			result = store.Do(t.Context(), s, request)
+		}
+		return result.Err == wire.NotOK && result.Version == 0
 	},
 	"Read": func(t *testing.T, s *Store) bool {
 		records, err := s.Read(t.Context(), []store.Name{{Key: "login"}}, store.Values)
@@ -76,10 +79,10 @@ func TestRecordThatOutlivesItsKeyIsMissing(t *testing.T) {
 			if !isMissing(t, s) {
 				t.Error("the record does not read as missing")
 			}
-			testutil.Eventually(t, "the record can be created again", func() bool {
-				_, err := s.Put(t.Context(), []byte("login"), wire.Record{}, wire.Condition{If: wire.IfAbsent})
-				return err == nil
-			})
+			_, err := s.Put(t.Context(), []byte("login"), wire.Record{}, wire.Condition{If: wire.IfAbsent})
+			if err != nil {
+				t.Errorf("the record cannot be created again: %v", err)
+			}
 		})
 	}
 }
@@ -99,7 +102,6 @@ func TestKeyErasedEarlyDeletesNothing(t *testing.T) {
 				t.Errorf("%s: the record does not read as missing", name)
 			}
 		}
-		time.Sleep(5 * time.Second)
 		_, err = s.Load(t.Context(), []byte("login"), false)
 		testutil.OK(t, err)
 	})
