@@ -33,9 +33,19 @@ records that cannot be read, and reports their number. Use this if no other node
 
 With -verify, the command contacts no node. It reads FILE, checks that it is intact, and summarizes
 its contents.`,
-		flags: []string{"salvage", "verify"},
+		flags: backupFlags,
 		run:   backup,
 	}
+}
+
+type backupOptions struct {
+	salvage bool
+	verify  bool
+}
+
+func backupFlags(set *config.Set, o *options) {
+	set.Bool(&o.salvage, "salvage", "leave damaged sessions and records out of a backup, instead of failing")
+	set.Bool(&o.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
 }
 
 func backup(ctx context.Context, c *call) error {
@@ -47,6 +57,7 @@ func backup(ctx context.Context, c *call) error {
 		return config.Usagef("-salvage writes a backup and -verify reads one: give only one of them")
 	}
 	if c.verify {
+		c.warnIfGiven("backup -verify", connectionFlags()...)
 		return c.verifyBackup(ctx, path)
 	}
 	if path == "-" && c.screen != nil {
@@ -54,6 +65,7 @@ func backup(ctx context.Context, c *call) error {
 	}
 	c.interrupted = fmt.Sprintf("No backup was written; %s is unchanged.", sanitize(path))
 	if path == "-" {
+		c.warnIfGiven("backup -", "json")
 		c.interrupted = "The backup on standard output is incomplete."
 	}
 	var info raftstore.BackupInfo
@@ -64,7 +76,8 @@ func backup(ctx context.Context, c *call) error {
 		})
 	}
 	if path == "-" {
-		if err := write(c.out); err != nil {
+		out := &contextWriter{ctx: ctx, w: c.out} // Unlike other output, a backup is subject to -timeout.
+		if err := write(out); err != nil {
 			return err
 		}
 		fmt.Fprintln(c.stderr, backupContents(info))
@@ -193,25 +206,12 @@ func openBackup(path string) (*os.File, error) {
 
 // readBackup reads and validates the whole backup in f, showing progress, and returns its summary.
 func (c *call) readBackup(ctx context.Context, f io.Reader) (raftstore.BackupInfo, error) {
-	r := &contextReader{ctx, watchedReader{f, &c.activity}}
+	r := &contextReader{ctx: ctx, r: watchedReader{f, &c.activity}}
 	info, err := raftstore.ReadBackup(r, c.progressPrinter(func(n uint64) string {
 		return fmt.Sprintf("checking: %d sessions", n)
 	}))
 	c.clearProgress()
 	return info, err
-}
-
-// A contextReader is a reader whose reads fail once ctx is done.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (u *contextReader) Read(b []byte) (int, error) {
-	if err := u.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return u.r.Read(b)
 }
 
 func (c *call) verifyBackup(ctx context.Context, path string) error {

@@ -22,11 +22,16 @@ The command refuses if a proxy lists several servers, but can use only this node
 proxy's -server list, or use -force.
 
 On a terminal the command asks for confirmation, unless -yes is given.`,
-		flags:   []string{"yes", "force"},
+		flags:   leaveFlags,
 		timeout: changeTimeout,
 		oneNode: true,
 		run:     leave,
 	}
+}
+
+func leaveFlags(set *config.Set, o *options) {
+	set.Bool(&o.yes, "yes", "leave without asking for confirmation")
+	set.Bool(&o.force, "force", "leave even if a proxy can use no other node")
 }
 
 func leave(ctx context.Context, c *call) error {

@@ -116,6 +116,9 @@ func (s *Sealer) HasRing(id seal.RingID) bool {
 	return s.keys != nil && slices.ContainsFunc(s.keys.Rings(), func(r seal.RingInfo) bool { return r.ID == id })
 }
 
+// HasErasedKey reports whether this node has erased the key that encrypted the given data.
+func (s *Sealer) HasErasedKey(sealed []byte) bool { return s.keys != nil && s.keys.Forgotten(sealed) }
+
 // Reload rereads the key file, in which key rings may have been added or dropped. A new ring is used for encryption
 // once all members have it.
 func (s *Sealer) Reload() error {
