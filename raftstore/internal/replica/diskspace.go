@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"math"
 	"path/filepath"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
+	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
@@ -26,6 +29,7 @@ import (
 //  2. Deletions, expiry and shrinking writes also need disk space, and may use the reserve.
 //  3. Another program may fill the disk completely, so a part of the reserve is preallocated inside the node's files.
 //  4. A slow backup or snapshot is aborted before it causes a refusal; see slowreader.go in package state.
+//  5. A long Raft log for a follower that is behind takes only spare space; see measureSpareSpace.
 //
 // Nodes report their disk state in their responses to clock requests. Package memberhealth evaluates the reports.
 
@@ -68,6 +72,7 @@ func (w diskWatch) run() {
 		w.checkInodes()
 		slow = w.checkLatency(slow)
 		low = w.checkFreeSpace(low)
+		w.measureSpareSpace()
 		w.logFullDatabases()
 		full := w.Health.CheckWritable(w.ID, w.Raft.Members(), time.Now()) != ""
 		w.Batcher.SetDiskFull(full)
@@ -166,9 +171,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 		// Treat the disk as full. Preallocation failed although the file system has space, so a quota is exhausted.
 		free = 0
 	}
-	for _, err := range w.State.AbortSlowReaders(free, usable) {
-		w.logger.Warn(err.Error(), "free", bytesize.Format(free), "reserve", bytesize.Format(reserve))
-	}
+	w.protectHeadroom(free, usable, log, state)
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())
 	w.Health.SetTight(w.isTight(all, free+state, reserve))
@@ -186,6 +189,42 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 		w.logger.Info("the disk is no longer nearly full", "data", w.settings.Dir, "free", bytesize.Format(free))
 	}
 	return low
+}
+
+// protectHeadroom keeps the readers of the state file from causing writes to be refused, now or later. unusedLog and
+// unusedState are the unused bytes inside the Raft log and the state file.
+func (w diskWatch) protectHeadroom(free, reserve, unusedLog, unusedState int64) {
+	headroomWith := func(unusedState int64) int64 {
+		headroom := memberhealth.Available(free, reserve, unusedLog, unusedState) - reserve
+		if w.settings.RaftLog == raftlog.WAL {
+			headroom -= walfile.SegmentSize // The log may allocate its next segment at any time.
+		}
+		return headroom
+	}
+	// A reader turns free space into unused pages of the state file. That changes nothing until the file has more
+	// unused pages than count as available.
+	disk := state.DiskSpace{Free: free, Reserve: reserve, Headroom: headroomWith(math.MaxInt64)}
+	for _, err := range w.State.AbortSlowReaders(disk) {
+		w.logger.Warn(err.Error(), "free", bytesize.Format(free), "reserve", bytesize.Format(reserve))
+	}
+	// After a reader has grown the state file, the Raft log may lack the room to reach its usual size. A shorter log
+	// can add up to half of the reserve to the headroom.
+	hasGrown := unusedState >= reserve/4
+	headroom := headroomWith(unusedState)
+	w.logMustShrink.Store(hasGrown && -reserve/2 < headroom && headroom < reserve/4)
+}
+
+// measureSpareSpace tells the Raft log how much of the free space it may take for a follower that is behind. It sets
+// aside twice the reserve, below which the disk is low on space, and room for a second state file. So the data can
+// still double, or the node can compact them.
+func (w diskWatch) measureSpareSpace() {
+	free, all, err := w.space()
+	if err != nil {
+		return
+	}
+	reserve := max(w.settings.DiskReserve, min(defaultReserve, all/smallDiskDivisor))
+	data := int64(w.State.Bytes())
+	w.Log.SetSpareSpace(free - 2*reserve - data - data/fragmentationDivisor)
 }
 
 // measureDrainSpace records how many bytes this node can still write on a nearly full disk, where only operations that
@@ -226,7 +265,11 @@ func (w diskWatch) logRetention() int64 {
 		return 0
 	}
 	_, reserve := w.Health.Space()
-	return min(w.settings.LogBytes, reserve/4, max(w.logSpace.Load()/4, w.admission.reserve.Load()/deletionDivisor, 1))
+	keep := max(w.admission.reserve.Load()/deletionDivisor, 1)
+	if !w.logMustShrink.Load() {
+		keep = max(keep, w.logSpace.Load()/4)
+	}
+	return min(w.settings.LogBytes, reserve/4, keep)
 }
 
 // logFlushError logs that writes to the state file are failing with err, or that they work again if err is nil.

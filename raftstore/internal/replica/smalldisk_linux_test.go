@@ -38,7 +38,7 @@ func writeSteadily(t *testing.T, n *testcluster.Node, writes, keys int) {
 		_, err := n.Put(t.Context(), fmt.Append(nil, "key", i%keys), record, wire.Condition{})
 		testutil.OK(t, err)
 		// Fail early, because waiting for a completely full disk can stop the fake clock.
-		if st := n.Status(); st.DiskFree < st.DiskReserve/2 {
+		if st := n.Status(); st.DiskFree < st.DiskReserve/8 {
 			t.Fatalf("write %d leaves only %d bytes free", i, st.DiskFree)
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -64,6 +64,52 @@ func TestSlowBackupRefusesNoWrite(t *testing.T) {
 		testutil.OK(t, n.Backup(t.Context(), io.Discard))
 		if got := n.Status().DiskTrouble; strings.Contains(got, diskfault.BackupAborted) {
 			t.Errorf("after a fast backup, the status says %q", got)
+		}
+	})
+}
+
+// TestBackupFinishesNearTheReserve checks that a backup is not aborted while no write is about to be refused.
+func TestBackupFinishesNearTheReserve(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, onSmallDisk(t))
+		defer c.Stop()
+		n := c.Leader()
+		writeSteadily(t, n, 150, 150)
+		reserve := n.Config.DiskReserve
+		testutil.FillDisk(t, filepath.Dir(n.Config.Dir), reserve+reserve/6)
+		upload, w := io.Pipe()
+		defer upload.Close()
+		go func() { w.CloseWithError(n.Backup(t.Context(), w)) }()
+		for n.Status().DiskFree > reserve*3/4 && n.Status().DiskTrouble == "" {
+			writeSteadily(t, n, 2, 2)
+			time.Sleep(300 * time.Millisecond)
+		}
+		_, err := io.Copy(io.Discard, upload)
+		testutil.OK(t, err)
+	})
+}
+
+// TestLogYieldsAfterSlowBackup checks that a short Raft log does not grow into the last space that a backup has left.
+func TestLogYieldsAfterSlowBackup(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, onSmallDisk(t), func(cfg *raftstore.Config) { cfg.LogBytes = 1 << 20 })
+		defer c.Stop()
+		n := c.Leader()
+		write := func(bytes int, pause time.Duration) {
+			_, err := n.Put(t.Context(), []byte("key"), wire.Record{Value: make([]byte, bytes)}, wire.Condition{})
+			testutil.OK(t, err)
+			time.Sleep(pause)
+		}
+		writeSteadily(t, n, 10, 10)
+		upload, w := io.Pipe()
+		defer upload.Close()
+		go func() { w.CloseWithError(n.Backup(t.Context(), w)) }()
+		for n.Status().DiskTrouble == "" {
+			write(1, 300*time.Millisecond) // Each flush grows the state file, while the Raft log stays short.
+		}
+		for range 2000 {
+			write(1000, 5*time.Millisecond)
 		}
 	})
 }

@@ -20,16 +20,20 @@ func TestStreamCost(t *testing.T) {
 		want bool
 	}{
 		"ample space":                   {streamCost{pinned: 900, grown: 900, inUse: 50}, 1000, false},
-		"near the reserve":              {streamCost{pinned: 100, grown: 100, inUse: 500}, 300, true},
+		"near the reserve":              {streamCost{pinned: 100, grown: 100, inUse: 500}, 150, true},
+		"the reserve and a little more": {streamCost{pinned: 100, grown: 100, inUse: 500}, 196, false},
+		"large flushes":                 {streamCost{pinned: 100, grown: 100, inUse: 500, step: 60}, 196, true},
 		"fast, on a nearly full disk":   {streamCost{pinned: 60, grown: 60, inUse: 500}, 200, false},
 		"fast, on a full disk":          {streamCost{pinned: 10, grown: 10, inUse: 500}, 0, false},
 		"slow, on a full disk":          {streamCost{pinned: 20, grown: 20, inUse: 500}, 0, true},
-		"free pages":                    {streamCost{pinned: 300, reusable: 100, inUse: 500}, 200, false},
-		"fragmented free pages":         {streamCost{pinned: 300, reusable: 100, grown: 40, inUse: 500}, 200, true},
-		"no room left for compaction":   {streamCost{pinned: 600, grown: 600, inUse: 500}, 800, true},
-		"a retry that adds less growth": {streamCost{pinned: 700, grown: 100, inUse: 500}, 700, false},
+		"free pages":                    {streamCost{pinned: 300, reusable: 100, inUse: 500}, 150, false},
+		"fragmented free pages":         {streamCost{pinned: 300, reusable: 100, grown: 40, inUse: 500}, 150, true},
+		"no room left for compaction":   {streamCost{pinned: 600, grown: 600, inUse: 500}, 550, true},
+		"a retry that adds less growth": {streamCost{pinned: 700, grown: 100, inUse: 500}, 450, false},
 	} {
-		if got := c.cost.isTooHigh(c.free, reserve); got != c.want {
+		// The state file's unused pages count for half of the reserve, and the Raft log has preallocated an eighth.
+		disk := DiskSpace{Free: c.free, Reserve: reserve, Headroom: c.free + reserve/2 + reserve/8 - reserve}
+		if got := c.cost.isTooHigh(disk); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
@@ -57,7 +61,7 @@ func TestOnlyTheSlowReaderIsAborted(t *testing.T) {
 			}
 			fast, err := open(m)
 			testutil.OK(t, err)
-			aborted := m.AbortSlowReaders(reserve, reserve)
+			aborted := m.AbortSlowReaders(DiskSpace{Free: reserve / 2, Reserve: reserve})
 			if len(aborted) != 1 {
 				t.Fatalf("aborted %v, want one reader", aborted)
 			}
@@ -77,5 +81,34 @@ func TestOnlyTheSlowReaderIsAborted(t *testing.T) {
 			}
 		}
 		t.Run(name, func(t *testing.T) { testutil.SerialBubble(t, test) })
+	}
+}
+
+// TestReaderMayUseFreePages checks that a reader is not aborted while the writes fit into the file's free pages.
+func TestReaderMayUseFreePages(t *testing.T) {
+	const reserve = 256 << 10
+	m := newMachine(t, manualFlush)
+	disk := DiskSpace{Free: reserve / 2, Reserve: reserve}
+	ids := 0
+	write := func() {
+		ids++
+		applyNext(t, m, at(1), addOp(fmt.Sprint("id", ids), 1000, "x"))
+		flush(t, m)
+	}
+	_, first, err := m.Stream()
+	testutil.OK(t, err)
+	for range 100 {
+		write()
+	}
+	testutil.OK(t, first.Close())
+	write() // bbolt frees the pages that the first reader has pinned.
+	_, second, err := m.Stream()
+	testutil.OK(t, err)
+	defer second.Close()
+	for range 30 {
+		write()
+		if aborted := m.AbortSlowReaders(disk); aborted != nil {
+			t.Fatalf("aborted at the cost %+v", second.(*stream).lastCost)
+		}
 	}
 }

@@ -86,6 +86,7 @@ type stream struct {
 	began         time.Time
 	sizeBefore    int64       // the size of the file when the stream began
 	writtenBefore int64       // the bytes of all pages that db had written by then
+	lastCost      streamCost  // the latest measurement; Machine.mu guards it
 	ended         atomic.Bool // whether the stream has finished or was aborted
 	succeeded     atomic.Bool // whether it has delivered all its bytes
 }

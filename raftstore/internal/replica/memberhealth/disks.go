@@ -164,11 +164,18 @@ func (m *Members) lowText() string {
 		bytesize.Format(m.reserve))
 }
 
+// Available returns the space that counts towards the reserve. Writes are refused if it is less than the reserve. The
+// parameters are as for RecordSpace. Every write goes to both files, so the space inside each file counts for at most
+// half of the reserve.
+func Available(free, reserve, log, state int64) int64 {
+	half := (reserve + 1) / 2
+	return free + min(log, half) + min(state, half)
+}
+
 // RecordSpace records this node's free disk space, and decides whether the disk is nearly full. reserve is the number
 // of bytes to keep free. log and state are how many bytes the Raft log and the state file can absorb without growing.
 //
-// Every write goes to both files, so the space inside each file counts for at most half of the reserve. To prevent
-// flapping, a disk stays nearly full until it has 25% more space than the reserve.
+// To prevent flapping, a disk stays nearly full until it has 25% more space than the reserve.
 func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -177,8 +184,7 @@ func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 		need += reserve / 4
 	}
 	m.free, m.reserve = free, reserve
-	half := (need + 1) / 2
-	m.available = free + min(log, half) + min(state, half)
+	m.available = Available(free, need, log, state)
 	m.own.Low = m.available < need
 	if !m.own.Low {
 		m.fullSince = time.Time{}

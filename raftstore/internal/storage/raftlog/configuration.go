@@ -93,11 +93,11 @@ func (l *Log) dropConflicting(index, term uint64) error {
 		return nil
 	case err == nil:
 		l.stale.Store(true)
-		return l.DeleteRange(first, last)
+		return l.deleteAtOnce(first, last)
 	case errors.Is(err, raft.ErrLogNotFound):
 		// The log has a gap at the snapshot's index. Delete only the entries before the gap. Entries after it were
 		// appended after an earlier snapshot install that reached at least as far, so they cannot conflict.
-		return l.DeleteRange(first, min(index, last))
+		return l.deleteAtOnce(first, min(index, last))
 	default:
 		return err
 	}

@@ -32,6 +32,10 @@ type Log struct {
 	// grown is how many bytes of entries have been added to the log, counted from the snapshot from which the node
 	// started.
 	grown atomic.Int64
+	// trimLimit is set during Log.LimitTrim.
+	trimLimit atomic.Pointer[trimLimit]
+	// spareSpace is the latest argument of Log.SetSpareSpace, or nil if the disk has not been measured.
+	spareSpace atomic.Pointer[int64]
 
 	mu          sync.Mutex // mu guards cache, numUnsynced, err and closed.
 	changed     *sync.Cond
@@ -225,18 +229,6 @@ func (l *Log) RangeAfter(index uint64) (first, last uint64, err error) {
 		return 0, 0, fmt.Errorf("raft log: %w", err)
 	}
 	return max(first, index+1), last, nil
-}
-
-// DeleteRange deletes the entries from first to last, inclusive. It first waits until those entries are on disk.
-func (l *Log) DeleteRange(first, last uint64) error {
-	if end, err := l.LastIndex(); err != nil || last >= end {
-		l.VotersUnknown() // truncating the log may put an older configuration back in effect
-	}
-	if err := l.WaitDurable(last); err != nil {
-		return err
-	}
-	l.dropFromCache(first, last)
-	return l.disk.DeleteRange(first, last)
 }
 
 // IndexKeepingBytes returns the highest index up to which old entries can be deleted, so that the given number of bytes
