@@ -3,9 +3,14 @@ package raftstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
@@ -16,24 +21,84 @@ import (
 // Join returns once the node is a member. If ctx is done first, Join returns the error of ctx, and the node keeps
 // trying in the background.
 //
-// Join refuses if other nodes have joined this node or are about to. While Join runs, no other node can join this node.
+// If the node already belongs to the cluster at addresses, Join changes nothing, even if discard is true. So a script
+// may repeat Join, and may call it on all nodes at once. A node that is given only its own address succeeds if another
+// node joins it within a few seconds.
+//
+// Otherwise Join refuses if other nodes have joined this node or are about to. While this node joins a cluster, no
+// other node can join this node.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
 	// The node has lost its data directory, and is already rejoining its cluster by itself. A script may still call
 	// Join.
 	if s.claimed.Load() {
-		if err := s.awaitMembership(ctx); err != nil || s.node.Load().member.IsMemberAt(addresses) {
+		if err := s.awaitMembership(ctx); err != nil {
 			return err
 		}
 	}
-	return s.join(ctx, addresses, func(n *node) error {
-		if !discard && n.State.Live(0) {
-			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
+	checkData := (*node).checkEmpty
+	if discard {
+		checkData = func(*node) error { return nil }
+	}
+	if s.mux == nil || cluster.CheckJoinAddresses(addresses) != nil {
+		return s.join(ctx, addresses, checkData) // There is nothing to probe, and join says why it refuses.
+	}
+	timing := s.cfg.timing.cluster
+	began := time.Now()
+	for {
+		n := s.node.Load()
+		target := n.member.ExamineJoinTarget(ctx, addresses)
+		if target.IsOwnCluster {
+			return s.awaitMembership(ctx)
 		}
-		return nil
-	})
+		err := checkJoinTarget(n, target, addresses)
+		// If all nodes were given the same list, let the empty nodes join this node before it discards any data.
+		keepsData := !discard || time.Since(began) < timing.DryRun
+		if err == nil && target.HasSelf && keepsData {
+			err = n.checkEmpty()
+		}
+		if err == nil {
+			err = s.join(ctx, addresses, checkData)
+		}
+		// A refusal need not last if the other nodes were given the same addresses, if a load balancer has chosen this
+		// node, or if an earlier call is still at work.
+		isJoining := s.maintenanceTask() == taskJoin || !s.node.Load().HasJoined()
+		mayChange := errors.Is(err, ErrRefused) && (target.HasSelf || isJoining)
+		if !mayChange || time.Since(began) > timing.Agreement+timing.DryRun {
+			return err
+		}
+		// The pause is random, because two nodes that ask each other at the same time refuse each other.
+		if !wait.For(ctx, timing.Join+rand.N(timing.Join)) {
+			return err
+		}
+	}
 }
 
-// join implements Join. It calls checkData before it discards the node's data, and stops if checkData returns an error.
+// checkJoinTarget returns the refusals of Join that need no maintenance lock. While n holds that lock, it turns away
+// the nodes that want to join n.
+func checkJoinTarget(n *node, target cluster.JoinTarget, addresses []string) error {
+	list := strings.Join(addresses, ", ")
+	hasCompany := len(n.Raft.Members()) > 1
+	switch {
+	case hasCompany && !target.HasOthers:
+		return refuse("this node is already a member of a cluster with %s, and no other node responds at %s",
+			n.member.Names(), list)
+	case hasCompany:
+		return n.member.CheckStandalone()
+	case target.HasSelf && !target.HasOthers:
+		return refuse("cannot join: only this node itself responds at %s; give the peer address of another node", list)
+	}
+	return nil
+}
+
+// checkEmpty returns an error if n has data that a join would discard.
+func (n *node) checkEmpty() error {
+	if n.State.Live(0) {
+		return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
+	}
+	return nil
+}
+
+// join makes one attempt to join. It calls checkData before it discards the node's data, and stops if that fails.
 func (s *Store) join(ctx context.Context, addresses []string, checkData func(*node) error) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err

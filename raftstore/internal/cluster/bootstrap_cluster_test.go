@@ -167,8 +167,8 @@ func testPromiseWithoutALog(t *testing.T) {
 	}
 }
 
-// TestMutualJoin checks that, when two standalone nodes join each other concurrently, at most one join succeeds and
-// both nodes keep serving.
+// TestMutualJoin checks that, when two standalone nodes join each other concurrently, a success means one cluster,
+// and both nodes keep serving.
 func TestMutualJoin(t *testing.T) {
 	t.Parallel()
 	for i := range 5 {
@@ -192,12 +192,9 @@ func TestMutualJoin(t *testing.T) {
 					t.Errorf("join: %v", err)
 				}
 			}
-			if joined > 1 {
-				t.Error("both joins succeeded")
-			}
 			rafttest.Add(t, n1.Store, 1)
 			rafttest.Add(t, n2.Store, 2)
-			if joined == 1 {
+			if joined > 0 {
 				n1.Voters("n1", "n2")
 			}
 		})

@@ -153,11 +153,6 @@ func (m *Member) claimedAddresses(given []string) []string {
 	return by.Through
 }
 
-// IsMemberAt reports whether a node at one of the addresses counts this node as a member of its cluster.
-func (m *Member) IsMemberAt(addresses []string) bool {
-	return m.anyNodeAt(addresses, (*probe.Hello).KnowsRequester)
-}
-
 // anyNodeAt reports whether the hello response from one of the addresses satisfies ok.
 func (m *Member) anyNodeAt(addresses []string, ok func(*probe.Hello) bool) bool {
 	return slices.ContainsFunc(addresses, func(address string) bool {

@@ -94,12 +94,7 @@ func (m *Member) joinOnce(addresses []string) error {
 
 // requestJoin sends a join request to the leader of the cluster that is reachable at addresses.
 func (m *Member) requestJoin(ctx context.Context, addresses []string, req request) error {
-	var through []peernet.Peer
-	for _, a := range addresses {
-		if a != m.Address {
-			through = append(through, peernet.Peer{Address: a})
-		}
-	}
+	through := m.peersAt(addresses)
 	if len(through) == 0 {
 		return errors.New("cannot join: the only address given is this node's own")
 	}
@@ -110,9 +105,8 @@ func (m *Member) requestJoin(ctx context.Context, addresses []string, req reques
 	return err
 }
 
-// MayJoin checks, before this node discards its own state, that it can join the cluster at addresses. It returns an
-// error if the join would be refused, as far as that can be known in advance.
-func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
+// CheckJoinAddresses returns an error unless addresses is a list of valid peer addresses.
+func CheckJoinAddresses(addresses []string) error {
 	if len(addresses) == 0 {
 		return errs.Refuse("cannot join a cluster without the peer address of one of its members")
 	}
@@ -120,6 +114,15 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 		if err := peernet.CheckAddress(a); err != nil {
 			return errs.Refuse("%v", err)
 		}
+	}
+	return nil
+}
+
+// MayJoin checks, before this node discards its own state, that it can join the cluster at addresses. It returns an
+// error if the join would be refused, as far as that can be known in advance.
+func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
+	if err := CheckJoinAddresses(addresses); err != nil {
+		return err
 	}
 	if err := m.CheckStandalone(); err != nil {
 		return err

@@ -34,10 +34,6 @@ func testStandaloneNodesBecomeOneCluster(t *testing.T) {
 	n1.Voters("n1", "n2", "n3")
 	rafttest.WantSession(t, n3.Store, 1)
 	rafttest.WantNoSession(t, n3.Store, 2)
-	if err := n3.Join(rafttest.Ctx(t), []string{n2.Config.Peer},
-		true); !errors.Is(err, raftstore.ErrRefused) {
-		t.Fatalf("a member joined again: %v", err)
-	}
 	// Restarting with the original standalone configuration must not change the membership.
 	for _, n := range []*testcluster.Node{n2, n3} {
 		n.Restart()

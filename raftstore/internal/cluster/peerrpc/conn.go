@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
@@ -146,6 +147,11 @@ func (p *Peers) Drop(to peernet.Peer) {
 	if c := p.lookup(to); c != nil {
 		c.drop(errOtherLeader)
 	}
+}
+
+// Expand returns one IP:PORT for each address of the host name in address; see [hostcache.Expand].
+func (p *Peers) Expand(ctx context.Context, address string) []string {
+	return hostcache.Expand(ctx, p.network, address)
 }
 
 // get returns an open connection to a peer, dialing if necessary. It waits until the dial ends or ctx is done.
