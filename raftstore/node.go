@@ -13,6 +13,7 @@ import (
 type node struct {
 	*replica.Replica
 	member  *cluster.Member
+	pace    *cluster.PaceWatch
 	catchUp atomic.Pointer[catchUpStatus] // the result of the latest readiness check; never nil
 }
 

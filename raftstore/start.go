@@ -37,7 +37,7 @@ func (s *Store) start() error {
 		}
 		return s.cfg.withAdvice(err)
 	}
-	n := &node{Replica: r, member: cluster.New(s.clusterOptions(r))}
+	n := &node{Replica: r, member: cluster.New(s.clusterOptions(r)), pace: cluster.NewPaceWatch(r)}
 	n.catchUp.Store(&catchUpStatus{catchingUp: true})
 	s.guard.Forget() // The node may have switched clusters.
 	s.node.Store(n)
@@ -46,7 +46,7 @@ func (s *Store) start() error {
 			"needs a peer address (HOST:PORT) so that they can reach it", n.member.Names())}
 	}
 	n.Go(func() { s.watchReadiness(n) })
-	another, err := n.member.Start(append(s.watchTopology(n), s.sealing.Run(r))...)
+	another, err := n.member.Start(append(s.watchTopology(n), s.sealing.Run(r), n.pace)...)
 	if another {
 		return s.restart(n, func() error { return s.newIncarnation(id.Join) })
 	}
