@@ -120,6 +120,9 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	if m.Lag > MaxLag && m.Reason == "" {
 		add(kindLag, "%d log entries behind", m.Lag)
 	}
+	if m.Outpaced != "" {
+		add(kindLag, "%s", m.Outpaced)
+	}
 	if m.Certificate != "" && m.Expires != nil &&
 		time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
 		report := warn
