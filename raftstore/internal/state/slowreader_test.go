@@ -86,13 +86,13 @@ func TestOnlyTheSlowReaderIsAborted(t *testing.T) {
 
 // TestReaderMayUseFreePages checks that a reader is not aborted while the writes fit into the file's free pages.
 func TestReaderMayUseFreePages(t *testing.T) {
-	const reserve = 256 << 10
+	const reserve = 64 << 10
 	m := newMachine(t, manualFlush)
 	disk := DiskSpace{Free: reserve / 2, Reserve: reserve}
 	ids := 0
 	write := func() {
 		ids++
-		applyNext(t, m, at(1), addOp(fmt.Sprint("id", ids), 1000, "x"))
+		applyNext(t, m, at(1), addOp(fmt.Sprint("id", ids), 1000, strings.Repeat("x", 1000)))
 		flush(t, m)
 	}
 	_, first, err := m.Stream()
@@ -105,10 +105,13 @@ func TestReaderMayUseFreePages(t *testing.T) {
 	_, second, err := m.Stream()
 	testutil.OK(t, err)
 	defer second.Close()
-	for range 30 {
+	for range 20 {
 		write()
 		if aborted := m.AbortSlowReaders(disk); aborted != nil {
 			t.Fatalf("aborted at the cost %+v", second.(*stream).lastCost)
 		}
+	}
+	if pinned := second.(*stream).lastCost.pinned; pinned <= reserve/pinnedDivisor {
+		t.Fatalf("the reader has pinned only %d bytes, which it may do without any free pages", pinned)
 	}
 }

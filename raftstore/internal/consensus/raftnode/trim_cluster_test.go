@@ -39,18 +39,19 @@ func TestFollowerUsesKeptLog(t *testing.T) {
 // only within the size of its state file and the spare disk space.
 func TestManyEntriesForFollower(t *testing.T) {
 	testutil.Large(t)
-	const rounds, perRound, reserve = 10, 9000, 256 << 20
+	const rounds, perRound = 9, 9000
 	for name, test := range map[string]struct {
 		data     int
 		free     int64
 		keepsAll bool
 	}{
-		"ample space":      {40 << 20, 10 << 30, true},
-		"small state file": {8 << 20, 10 << 30, false},
-		"tight disk":       {40 << 20, 2 * reserve, false},
+		"ample space":      {20 << 20, 10 << 30, true},
+		"small state file": {2 << 20, 10 << 30, false},
+		"tight disk":       {20 << 20, 256 << 20, false},
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+				cfg.RaftLog, cfg.DiskReserve = raftstore.LogWAL, 64<<20 // No disk is nearly full.
 				rafttest.SetDiskSpace(cfg, func() (int64, int64) { return test.free, 20 << 30 })
 			})
 			leader := c.Leader()
