@@ -127,9 +127,6 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 	if err := m.CheckStandalone(); err != nil {
 		return err
 	}
-	if a := m.admission.lastDryJoin.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
-		return errs.Refuse("node %s is about to join this node's cluster", a.name)
-	}
 	return m.wouldAdmit(ctx, addresses)
 }
 
@@ -141,6 +138,10 @@ func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
 	defer cancel()
 	var previous error
 	for {
+		// Check before each attempt, because another node's request may have been in flight during the previous check.
+		if a := m.admission.lastDryJoin.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
+			return errs.Refuse("node %s is about to join this node's cluster", a.name)
+		}
 		// Use a fresh server ID, because the node will get a new ID when it joins.
 		next := serverid.New(m.Name, serverid.NewIncarnation())
 		err := m.requestJoin(ctx, addresses, request{ID: next, Dry: true})

@@ -19,15 +19,16 @@ import (
 // the leader calls a follower outpaced only if the follower makes progress in vain:
 //
 //   - It has installed a snapshot, and needs another snapshot because the following entries are gone.
-//   - It has received entries without a break for paceWindow, and lacks more entries and more bytes than before.
+//   - It has lost ground, in entries and in bytes, in two consecutive spans. A span begins and ends with a sample in
+//     which the follower has advanced, because one request can take long on a slow link. A stall spoils only one span.
 //
-// The follower stays outpaced until it has caught up, has gained for paceWindow, or has been down for that long.
+// The follower stays outpaced until it has caught up, has gained ground in a span, or is down.
 
 const (
-	paceInterval = 5 * time.Second
-	paceWindow   = 30 * time.Second
-	// paceIntervals is the number of intervals in a window.
-	paceIntervals = int(paceWindow / paceInterval)
+	paceInterval     = 5 * time.Second // the time between two samples
+	minSpanIntervals = 3
+	// maxMissedProbes is how many consecutive probes a follower may miss before it counts as down.
+	maxMissedProbes = 6
 )
 
 // A paceSample compares a follower's Raft log with the leader's log at one time.
@@ -44,38 +45,45 @@ func (s paceSample) needsSnapshot() bool { return s.followerLast+1 < s.leaderFir
 // A followerPace tracks whether one follower is outpaced. The zero value is ready to use.
 type followerPace struct {
 	previous paceSample
-	// progress holds the latest consecutive samples in which the follower had advanced, oldest first.
-	progress []paceSample
-	missed   int // missed counts the consecutive probes to which the follower has not responded.
+	span     *paceSpan // span is nil until the follower advances.
+	missed   int       // missed counts the consecutive probes to which the follower has not responded.
 	outpaced bool
+}
+
+// A paceSpan is a period over which a follower's progress is measured.
+type paceSpan struct {
+	start       paceSample
+	intervals   int
+	followsLoss bool // followsLoss is set if the follower lost ground in the previous span.
 }
 
 // observe records a sample of a follower that has responded.
 func (p *followerPace) observe(now paceSample) {
 	before := p.previous
 	p.previous, p.missed = now, 0
+	if p.span != nil {
+		p.span.intervals++
+	}
 	switch {
 	case now.followerLast >= before.leaderLast:
-		p.progress, p.outpaced = nil, false
-	case now.followerLast <= before.followerLast:
-		p.progress = nil
+		p.span, p.outpaced = nil, false
+	case now.followerLast <= before.followerLast: // Wait until the follower advances.
 	case before.needsSnapshot() && now.needsSnapshot():
-		p.progress, p.outpaced = nil, true
-	default:
-		p.progress = append(p.progress, now)
-		if len(p.progress) > paceIntervals {
-			oldest := p.progress[0]
-			p.outpaced = now.lag() > oldest.lag() && now.byteLag > oldest.byteLag
-			p.progress = p.progress[1:]
-		}
+		p.span, p.outpaced = nil, true
+	case p.span == nil:
+		p.span = &paceSpan{start: now}
+	case p.span.intervals >= minSpanIntervals:
+		hasLost := now.lag() > p.span.start.lag() && now.byteLag > p.span.start.byteLag
+		p.outpaced = hasLost && (p.span.followsLoss || p.outpaced)
+		p.span = &paceSpan{start: now, followsLoss: hasLost}
 	}
 }
 
 // miss records that the follower has not responded.
 func (p *followerPace) miss() {
-	p.progress = nil
+	p.span = nil
 	p.missed++
-	if p.missed > paceIntervals {
+	if p.missed > maxMissedProbes {
 		*p = followerPace{}
 	}
 }

@@ -22,6 +22,7 @@ func TestFollowerPace(t *testing.T) {
 		"stall in catch-up": {900, 5000, 1, [][]int{steps(4, 110), {0}, steps(9, 110)}, false, false},
 		"large old entries": {900, 5000, 9, [][]int{steps(20, 50)}, false, false},
 		"slow link":         {900, 5000, 1, [][]int{steps(8, 50)}, true, true},
+		"long requests":     {900, 5000, 1, [][]int{slices.Repeat([]int{0, 0, 90}, 3)}, true, true},
 		"link repaired":     {900, 5000, 1, [][]int{steps(8, 50), steps(6, 150)}, true, false},
 		"slow, then down":   {900, 5000, 1, [][]int{steps(8, 50), steps(7, down)}, true, false},
 		"second copy":       {9000, 500, 1, [][]int{steps(9, 0), {9000}, steps(9, 0)}, true, true},
