@@ -45,7 +45,8 @@ func TestJoinOnAllHosts(t *testing.T) {
 			}
 			joinAll := func(discard bool) (ids [3]string) {
 				rafttest.RunConcurrently(len(nodes), func(i int) {
-					if err := nodes[i].Join(rafttest.CtxFor(t, time.Minute), addresses[:c.listed], discard); err != nil {
+					err := nodes[i].Join(rafttest.CtxFor(t, time.Minute), addresses[:c.listed], discard)
+					if err != nil {
 						t.Errorf("n%d: %v", i+1, err)
 					}
 					ids[i] = nodes[i].Status().ID
