@@ -98,8 +98,8 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	return found
 }
 
-// ProcessProblems returns the problems that the named node reports about itself in p: those of its files, disk,
-// certificate, seal key and peer port.
+// ProcessProblems returns the problems that the named node itself reports in p, such as those of its disk or its
+// certificate. They need no comparison with other members.
 func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Problem) {
 	add := func(kind, format string, args ...any) { found = append(found, impairment(node, kind, format, args...)) }
 	warn := func(kind, format string, args ...any) { found = append(found, warning(node, kind, format, args...)) }
@@ -117,6 +117,9 @@ func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Proble
 	}
 	if p.Divergence != "" {
 		add(kindDiverged, "the members' data has diverged: %s", p.Divergence)
+	}
+	if p.Outpaced != "" {
+		add(kindLag, "%s", p.Outpaced)
 	}
 	if p.Certificate != "" && p.Expires != nil &&
 		time.Until(*p.Expires) < tlsconf.WarningPeriod(p.ValidFrom, *p.Expires) {

@@ -94,12 +94,7 @@ func (m *Member) joinOnce(addresses []string) error {
 
 // requestJoin sends a join request to the leader of the cluster that is reachable at addresses.
 func (m *Member) requestJoin(ctx context.Context, addresses []string, req request) error {
-	var through []peernet.Peer
-	for _, a := range addresses {
-		if a != m.Address {
-			through = append(through, peernet.Peer{Address: a})
-		}
-	}
+	through := m.peersAt(addresses)
 	if len(through) == 0 {
 		return errors.New("cannot join: the only address given is this node's own")
 	}
@@ -110,9 +105,8 @@ func (m *Member) requestJoin(ctx context.Context, addresses []string, req reques
 	return err
 }
 
-// MayJoin checks, before this node discards its own state, that it can join the cluster at addresses. It returns an
-// error if the join would be refused, as far as that can be known in advance.
-func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
+// CheckJoinAddresses returns an error unless addresses is a list of valid peer addresses.
+func CheckJoinAddresses(addresses []string) error {
 	if len(addresses) == 0 {
 		return errs.Refuse("cannot join a cluster without the peer address of one of its members")
 	}
@@ -121,11 +115,17 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 			return errs.Refuse("%v", err)
 		}
 	}
-	if err := m.CheckStandalone(); err != nil {
+	return nil
+}
+
+// MayJoin checks, before this node discards its own state, that it can join the cluster at addresses. It returns an
+// error if the join would be refused, as far as that can be known in advance.
+func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
+	if err := CheckJoinAddresses(addresses); err != nil {
 		return err
 	}
-	if a := m.admission.lastDryJoin.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
-		return errs.Refuse("node %s is about to join this node's cluster", a.name)
+	if err := m.CheckStandalone(); err != nil {
+		return err
 	}
 	return m.wouldAdmit(ctx, addresses)
 }
@@ -138,6 +138,10 @@ func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
 	defer cancel()
 	var previous error
 	for {
+		// Check before each attempt, because another node's request may have been in flight during the previous check.
+		if a := m.admission.lastDryJoin.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
+			return errs.Refuse("node %s is about to join this node's cluster", a.name)
+		}
 		// Use a fresh server ID, because the node will get a new ID when it joins.
 		next := serverid.New(m.Name, serverid.NewIncarnation())
 		err := m.requestJoin(ctx, addresses, request{ID: next, Dry: true})
