@@ -16,7 +16,9 @@ func joinCommand() *command {
 is enough. The node must have been started with -peer and without -cluster.
 
 The node receives the cluster's sessions and records. If it has data of its own, it refuses to join.
-Use -discard to delete that data and join anyway.`,
+Use -discard to delete that data and join anyway.
+
+If the node is already in that cluster, the command succeeds and deletes nothing.`,
 		flags:   joinFlags,
 		timeout: changeTimeout,
 		oneNode: true,
