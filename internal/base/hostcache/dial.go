@@ -23,7 +23,8 @@ const (
 
 var errMoved = errors.New("the host name has new addresses")
 
-// A DialFunc connects to one IP address of a host. It may be called concurrently, and must return once ctx is done.
+// A DialFunc connects to one IP address of a host. It may be called concurrently, and after Dial has returned (see
+// ipversion.go). It must return once ctx is done.
 type DialFunc func(ctx context.Context, ip netip.Addr) (net.Conn, error)
 
 // A connection is the result of a DialFunc.
@@ -46,11 +47,15 @@ func (c *Cache) Dial(ctx context.Context, host string, version int, dial DialFun
 	for {
 		c.mu.Lock()
 		addresses, fresh := e.candidates()
-		moved := e.moved
+		moved, worked := e.moved, e.Worked
 		c.mu.Unlock()
-		first := dialAny(ctx, addresses, moved, dial)
+		preferVersion(addresses, worked)
+		limit := fallbackLimit{worked: worked, base: dial}
+		first := dialAny(ctx, addresses, moved, limit.dial)
 		if first.err == nil {
 			c.connected(e, first, fresh)
+		} else if limit.hasExpired() {
+			c.probeOtherVersion(e, dial)
 		}
 		if first.err != errMoved {
 			return first.conn, first.err

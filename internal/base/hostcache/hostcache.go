@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -81,6 +82,8 @@ type entry struct {
 	// stale holds the newest connections that were opened without a fresh DNS answer. The next answer closes those
 	// whose address it lacks.
 	stale []connection
+	// probing is set while the other IP version is being tried in the background; see ipversion.go.
+	probing atomic.Bool
 }
 
 // A lookup is one query to the resolver.
@@ -102,8 +105,8 @@ func New(resolver Resolver, log *slog.Logger) *Cache {
 	return c
 }
 
-// Close cancels the lookups in flight, and waits for them and for any write of the file. It may be called twice. A
-// Cache that has no lookup or write in flight holds no resources.
+// Close cancels the lookups and probes in flight, and waits for them and for any write of the file. It may be called
+// twice. A Cache that has nothing in flight holds no resources.
 func (c *Cache) Close() {
 	c.mu.Lock()
 	c.cancel()
