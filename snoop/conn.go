@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/base/poison"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
@@ -128,6 +129,7 @@ func (c *conn) relay(dir direction, src, dst net.Conn) {
 				stopReading(src)
 				return
 			}
+			poison.Bytes(buf[:n])
 		}
 		switch {
 		case readErr == nil:

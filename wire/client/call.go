@@ -3,6 +3,7 @@ package client
 import (
 	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/internal/base/poison"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -71,6 +72,7 @@ func (c *Conn) newCall(op wire.Op) *call {
 
 // recycle resets the finished request k and returns it to the pool for reuse. The channel k.done must be empty.
 func (c *Conn) recycle(k *call) {
+	poison.Bytes(k.frames)
 	frames := k.frames[:0]
 	if cap(frames) > maxPooledBuffer {
 		frames = nil

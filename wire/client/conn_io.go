@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/base/poison"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -168,6 +169,7 @@ func (c *Conn) read() {
 			<-c.slots
 			c.finish(k, m.Payload, nil)
 		}
+		poison.Bytes(m.Payload)
 		small++
 		if len(m.Payload) > wire.MaxPayload {
 			small = 0

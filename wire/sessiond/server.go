@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/poison"
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/optional"
@@ -198,6 +199,7 @@ func (s *Server) execute(ctx context.Context, c *net.UDPConn, client *access.Cli
 		// Ignore send errors: without a response, stunnel falls back to a full handshake.
 		_, _ = c.WriteToUDPAddrPort(d.response(status == wire.OK, value), d.from)
 	}
+	poison.Bytes(d.bytes[:])
 	s.pool.Put(d)
 	<-s.slots
 }

@@ -1,6 +1,10 @@
 package serve
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/distcache/distcache/internal/base/poison"
+)
 
 // These are the size classes of pooled buffers, in bytes. Buffers start at smallBuffer and grow as needed. Requests and
 // responses use separate pools.
@@ -57,6 +61,7 @@ func putResponseBuffer(b *[]byte) {
 }
 
 func put(pool *sync.Pool, b *[]byte) {
+	poison.Bytes(*b)
 	*b = (*b)[:0]
 	pool.Put(b)
 }

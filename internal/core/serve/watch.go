@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/poison"
 	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
@@ -135,6 +136,7 @@ func (c *Conn) readBacklog() {
 	}
 	s.counters.bytesIn.Add(uint64(n))
 	w.backlog = append(w.backlog, chunk{bytes.Clone(buf[:n]), time.Now()})
+	poison.Bytes(buf[:n])
 	w.size += n + chunkCost
 	all := s.counters.unfinished.Add(int64(n + chunkCost))
 	exceedsFairShare := all > int64(s.cfg.MaxHeld) && w.size > c.fairShare(s.cfg.MaxHeld)

@@ -86,6 +86,28 @@ func TestDeposedLeader(t *testing.T) {
 	}
 }
 
+// TestHeldResponseKeepsItsData checks a read whose response waits for the witness, while the connection to the leader
+// takes its buffer back (see package poison).
+func TestHeldResponseKeepsItsData(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const value = "the session of one user"
+		s := startSite(t, options{})
+		testutil.OK(t, s.proxy.Add(t.Context(), sessionID, []byte(value), time.Hour))
+		s.wantReads(1)
+		s.setRoundTrip(rtt*5/4, s.followers...)
+		trips := roundTrips(func() {
+			got, err := s.proxy.Get(t.Context(), sessionID)
+			testutil.OK(t, err)
+			if string(got) != value {
+				t.Error("the proxy has returned other data than the leader")
+			}
+		})
+		if trips <= 1 || trips >= 2 {
+			t.Errorf("the read took %.2f round trips, so the leader's response was not held and then used", trips)
+		}
+	})
+}
+
 // TestProofNeedsAQuorum checks that a proof loses its value when the cluster grows within the proof's term.
 func TestProofNeedsAQuorum(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
