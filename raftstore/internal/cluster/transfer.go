@@ -95,7 +95,8 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 // awaitSuccessor waits until the member m has applied the Raft log up to index, and is not a candidate.
 //
 // hashicorp/raft ignores a request to take over on a candidate. The loser of a fast election stays one until its
-// election times out, for up to two heartbeat timeouts, although it follows the winner meanwhile.
+// election times out, although it follows the winner meanwhile. That takes up to two heartbeat timeouts, or up to
+// twenty on slow disks. awaitSuccessor does not wait for the latter, so the transfer then fails and must be repeated.
 func (a *admission) awaitSuccessor(ctx context.Context, m raftnode.Member, index uint64) error {
 	const pause = 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, max(a.Timing.Hello, 2*a.Heartbeat))
