@@ -247,7 +247,6 @@ func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	if err := b.bootstrap(voters); err != nil {
 		return false, err
 	}
-	b.Raft.StartElection(b.Context)
 	b.Tasks.Go(b.watch)
 	return true, nil
 }

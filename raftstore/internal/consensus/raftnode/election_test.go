@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
@@ -50,4 +51,40 @@ func TestExpectedLeader(t *testing.T) {
 	expects(window, "")
 	h.mayVote("n3/1", now, window)
 	expects(0, "n3/1")
+}
+
+// TestSuspendedVoterReadsWaitingRequests checks that a voter that wakes up after a long suspension allows itself time
+// to read its leader's requests, before it counts that leader as silent.
+func TestSuspendedVoterReadsWaitingRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &Node{ctx: t.Context(), opts: Options{Heartbeat: 500 * time.Millisecond}}
+		n.health.markAlive("n1/1", 2)
+		time.Sleep(time.Minute)
+		time.AfterFunc(80*time.Millisecond, func() { n.health.markAlive("n1/1", 2) })
+		if n.staysSilent() {
+			t.Error("the leader counts as silent, although its request was waiting")
+		}
+		time.Sleep(time.Minute)
+		if !n.staysSilent() {
+			t.Error("the leader does not count as silent after a minute without requests")
+		}
+	})
+}
+
+// TestDelayedRequestRevivesNoLeader checks that a leader that has stepped down is gone until it leads in a newer term.
+func TestDelayedRequestRevivesNoLeader(t *testing.T) {
+	const leader = "n1/1"
+	var h leaderHealth
+	h.markSteppedDown(leader, 2)
+	if h.markSteppedDown(leader, 2) {
+		t.Error("the followers get a second head start in one term")
+	}
+	h.markAlive(leader, 2)
+	if !h.isGone(leader) {
+		t.Error("a delayed request has revived the leader")
+	}
+	h.markAlive(leader, 3)
+	if h.isGone(leader) {
+		t.Error("the leader is still gone after it has won again")
+	}
 }

@@ -173,6 +173,7 @@ func (n *Node) noteLeader(id serverid.ID, term uint64) {
 	if previous == term { // Raft also reports a leader that returns after a heartbeat timeout.
 		return
 	}
+	n.health.noteLeader(id)
 	n.updateElectionTimeout()
 	if n.opts.OnLeader != nil {
 		n.opts.OnLeader(id)

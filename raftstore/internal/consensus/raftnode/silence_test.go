@@ -23,11 +23,14 @@ type stallingCluster struct {
 	stalls sync.Map // stalls maps a node's peer address to the end of its stall; see stallingNetwork.until.
 }
 
-func startStallingCluster(t *testing.T, size int) *stallingCluster {
+func startStallingCluster(t *testing.T, size int, changes ...func(*raftstore.Config)) *stallingCluster {
 	c := new(stallingCluster)
 	c.Cluster = testcluster.Start(t, size, func(cfg *raftstore.Config) {
 		cfg.Heartbeat = rafttest.IdleHeartbeatTimeout
 		cfg.Network = stallingTargets{stallingNetwork{cfg.Network, c.stallOf(cfg.Peer)}, c}
+		for _, change := range changes {
+			change(cfg)
+		}
 	})
 	return c
 }
