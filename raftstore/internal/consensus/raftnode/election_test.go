@@ -39,8 +39,8 @@ func TestExpectedLeader(t *testing.T) {
 			t.Errorf("after %v: got expected leader %q, want %q", after, got, want)
 		}
 	}
-	h.mayVote("n2/1", now, window)
-	h.mayVote("n3/1", now, window) // A rival candidate's later request must not replace n2 as the expected leader.
+	h.mayVote("n2/1", 2, now)
+	h.mayVote("n3/1", 2, now) // A rival candidate's later request must not replace n2 as the expected leader.
 	expects(0, "n2/1")
 	h.voted("n3/1", false, now)
 	expects(0, "n2/1")
@@ -49,8 +49,10 @@ func TestExpectedLeader(t *testing.T) {
 	expects(3*window/2, "")
 	h.voted("n2/1", false, now)
 	expects(window, "")
-	h.mayVote("n3/1", now, window)
+	h.mayVote("n3/1", 2, now)
 	expects(0, "n3/1")
+	h.mayVote("n2/1", 3, now) // A newer term has a new vote.
+	expects(0, "n2/1")
 }
 
 // TestSuspendedVoterReadsWaitingRequests checks that a voter that wakes up after a long suspension allows itself time

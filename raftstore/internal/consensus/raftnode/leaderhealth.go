@@ -26,9 +26,8 @@ type leaderHealth struct {
 	granted time.Time
 	choice  serverid.ID // choice is the candidate that this node last voted for, or is about to vote for.
 	chosen  time.Time   // chosen is when choice was set.
-	// ownTerm is the newest term in which this node has voted for itself, at the time ownVote.
-	ownTerm uint64
-	ownVote time.Time
+	// choiceTerm is the term for which mayVote last set choice. The first candidate of a term gets the vote.
+	choiceTerm uint64
 }
 
 // signal wakes the receiver of the buffered channel c, without blocking.
@@ -129,15 +128,16 @@ func (h *leaderHealth) endCampaign(began time.Time) bool {
 
 // mayVote records that this node may be about to vote for the candidate id. Raft grants the vote only after it has
 // persisted the term and the vote, which takes time.
-func (h *leaderHealth) mayVote(id serverid.ID, now time.Time, window time.Duration) {
+func (h *leaderHealth) mayVote(id serverid.ID, term uint64, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.granted = now
 	if h.gone == id { // The former leader is back.
 		h.gone = ""
 	}
-	if h.choice == "" || now.Sub(h.chosen) >= window {
+	if h.choice == "" || term > h.choiceTerm {
 		h.choice, h.chosen = id, now
+		h.choiceTerm = term
 	}
 }
 
@@ -183,21 +183,6 @@ func (h *leaderHealth) noteCampaign(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.campaigned = now
-}
-
-// noteOwnVote records that this node votes for itself in term.
-func (h *leaderHealth) noteOwnVote(term uint64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ownTerm, h.ownVote = term, time.Now()
-}
-
-// runsIn reports whether this node has voted for itself in term, within window. The window must end, because a rival
-// with a longer log may have to pass through that term.
-func (h *leaderHealth) runsIn(term uint64, window time.Duration) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return term == h.ownTerm && time.Since(h.ownVote) < window
 }
 
 // grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant.
