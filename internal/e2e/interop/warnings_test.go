@@ -36,7 +36,7 @@ func (f *testCluster) checkNoWarnings(t *testing.T) {
 	for _, p := range found {
 		// Requests fail because the tests stop nodes, and not because of the application.
 		isExpected := p.Kind == symptom.KindFailedRequests || slices.Contains(f.expectedWarnings, p.Kind)
-		if symptom.IsKind(p.Kind) && !isExpected {
+		if slices.Contains(symptom.Kinds, p.Kind) && !isExpected {
 			t.Errorf("dc_admin check would warn (%s): %s", p.Kind, p.Text)
 		}
 	}
