@@ -26,8 +26,13 @@ func (f *testCluster) checkNoWarnings(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout) // t.Context is done in a cleanup.
 	defer cancel()
-	found, err := f.nodes.ClientWarnings(ctx)
-	testutil.OK(t, err)
+	var found []loadstats.Problem
+	testutil.Eventually(t, "the proxies have reconnected to the restarted nodes", func() bool {
+		var err error
+		found, err = f.nodes.ClientWarnings(ctx)
+		testutil.OK(t, err)
+		return !slices.ContainsFunc(found, func(p loadstats.Problem) bool { return p.Kind == symptom.KindLastServer })
+	})
 	for proxy, at := range f.proxyAdmins { // The nodes may not have the proxies' latest reports yet.
 		if proxy.Running() {
 			found = append(found, proxyProblems(ctx, t, at)...)
