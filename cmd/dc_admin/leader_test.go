@@ -63,4 +63,4 @@ func TestNoLeader(t *testing.T) {
 }
 
 // recoveryHint ends the description of a lost quorum.
-const recoveryHint = `; if the missing voters are gone for good, see "dc_admin help recover"`
+const recoveryHint = `; if the missing voters are permanently lost, see "dc_admin help recover"`

@@ -53,7 +53,7 @@ func Votes(members []raftstore.Member) string {
 }
 
 // missingVotersAdvice is the remedy for a lost quorum if the unreachable voters may or may not still exist.
-const missingVotersAdvice = `; if the missing voters are gone for good, see "dc_admin help recover"`
+const missingVotersAdvice = `; if the missing voters are permanently lost, see "dc_admin help recover"`
 
 // recoveryAdvice returns instructions for recovering a cluster that has permanently lost its quorum. The text is meant
 // to follow the description of the loss. It is "" if no reachable node has data to recover from.

@@ -16,7 +16,7 @@ import (
 // Followers that cannot catch up
 //
 // A large or growing lag proves nothing: the lag grows throughout a snapshot transfer, and while a follower is down. So
-// the leader calls a follower outpaced only if the follower makes progress in vain:
+// the leader calls a follower outpaced only if the follower advances without getting closer:
 //
 //   - It has installed a snapshot, and needs another snapshot because the following entries are gone.
 //   - It has lost ground, in entries and in bytes, in two consecutive spans. A span begins and ends with a sample in
