@@ -17,6 +17,8 @@ const (
 	minLogins = 200_000
 	// loginsPerSlowWrite determines how many writes the slow join outlasts.
 	loginsPerSlowWrite = 5
+	// maxWritesPerEntry makes the slow join outlast many log entries too, however many writes group commit combines.
+	maxWritesPerEntry = 2
 	// joinTimeout ends a test in which a join is stuck.
 	joinTimeout = time.Hour
 )
@@ -61,7 +63,9 @@ func (s *site) replaceOldest(name string, u *users, slowWrites int64) {
 		// The state file is larger than the data, so its end cannot pass before the last of the writes.
 		bytesPerWrite := int64(before.Bytes) / slowWrites
 		address = startRelay(t, n.Peer, func(bytes int64) bool {
-			return writes() >= slowWrites || bytes <= writes()*bytesPerWrite
+			entries := int64(max(s.lastIndex.Load(), before.LastIndex) - before.LastIndex)
+			counted := min(writes(), maxWritesPerEntry*entries)
+			return counted >= slowWrites || bytes <= counted*bytesPerWrite
 		})
 	}
 	s.configure(n, "-peer", n.Peer, "-advertise", address, "-join", old.Peer)
@@ -111,6 +115,9 @@ func (s *site) awaitOneCopy(n, leader *procs.Server) {
 			if err := s.admin(leader, "check"); err != nil && strings.Contains(err.Error(), "can catch up") {
 				t.Fatal(err)
 			}
+			leaderStatus, err := leader.Status(t.Context())
+			testutil.OK(t, err)
+			s.lastIndex.Store(leaderStatus.LastIndex)
 			// Ask for the status first, because the readiness check of a joining node takes seconds.
 			status, err := n.Status(t.Context())
 			ready = err == nil && status.Voter && s.admin(n, "check", "-ready") == nil

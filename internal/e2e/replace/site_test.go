@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -23,6 +24,8 @@ type site struct {
 	nodes   procs.Cluster // oldest first
 	proxies []*procs.Process
 	sockets []string // the paths of the proxies' Redis sockets
+	// lastIndex is the end of the leader's Raft log. It is updated every second during a join.
+	lastIndex atomic.Uint64
 }
 
 func startSite(t *testing.T, logins int) *site {

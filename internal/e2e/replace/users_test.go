@@ -112,7 +112,7 @@ func (u *users) checkLogins() { u.doForAll(u.read) }
 // browse makes random users load pages until stop is called, which may happen more than once.
 func (u *users) browse() (stop func()) {
 	ctx, cancel := context.WithCancel(u.t.Context())
-	pace := rate.NewLimiter(writesPerSecond, workers)
+	pace := rate.NewLimiter(writesPerSecond, writesPerSecond) // The users make up for a stall of up to a second.
 	began := time.Now()
 	var longest [workers]time.Duration
 	var wg sync.WaitGroup
