@@ -13,6 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // wantLostFile checks that n reports the file name as lost. An empty name means that no file is lost.
@@ -74,6 +76,59 @@ func TestLostFilesAreSalvagedWithoutQuorum(t *testing.T) {
 		testutil.OK(t, err)
 		if info, err := raftstore.ReadBackup(&saved, nil); err != nil || info.Sessions != 1 {
 			t.Errorf("got %+v, %v, want one session", info, err)
+		}
+	})
+}
+
+// whileMoved moves n's data directory away, calls event, checks that n still runs, and moves the directory back. It
+// returns the contents of node.json afterwards.
+func whileMoved(t *testing.T, n *testcluster.Node, event func()) datadir.Identity {
+	t.Helper()
+	testutil.Eventually(t, "node.json records the membership", func() bool {
+		id, err := datadir.Read(n.Config.Dir)
+		return err == nil && id.Phase == datadir.PhaseMember
+	})
+	moved := filepath.Join(t.TempDir(), "moved")
+	testutil.OK(t, os.Rename(n.Config.Dir, moved))
+	event()
+	wantLostFile(t, n, datadir.IdentityFile)
+	testutil.OK(t, n.Err())
+	testutil.OK(t, os.Rename(moved, n.Config.Dir))
+	wantLostFile(t, n, "")
+	id, err := datadir.Read(n.Config.Dir)
+	testutil.OK(t, err)
+	return id
+}
+
+func TestLevelRisesWhileFilesAreLost(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n3" })
+		id := whileMoved(t, c.Nodes["n1"], func() {
+			c.Nodes["n3"].Config.HoldLevel = false
+			c.Nodes["n3"].Restart()
+			c.Newest()
+		})
+		if want := datadir.FormatAt(level.Newest); id.Format != want {
+			t.Errorf("node.json has the format %d, want %d", id.Format, want)
+		}
+	})
+}
+
+func TestSecondNodeJoinsWhileFilesAreLost(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.New(t)
+		first := c.Add("n1", func(cfg *raftstore.Config) { cfg.Peer = testcluster.FreeAddress(t) })
+		first.Start()
+		c.Newest()
+		second := c.Add("n2", func(cfg *raftstore.Config) {
+			cfg.Peer, cfg.Join = testcluster.FreeAddress(t), []string{first.Config.Peer}
+		})
+		id := whileMoved(t, first, func() {
+			second.Start()
+			second.Voters("n1", "n2")
+		})
+		if id.Alone {
+			t.Error("node.json says that the node has never had a second member")
 		}
 	})
 }
