@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
@@ -112,7 +111,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if o == nil {
 		return entry.Result{Status: wire.Disconnected}
 	}
-	if r, ok := o.cachedResult(op.Counter); ok && !mutant.NoDeduplication {
+	if r, ok := o.cachedResult(op.Counter); ok {
 		return r
 	}
 	if m.isFenced(op) {

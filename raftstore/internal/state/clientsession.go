@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
@@ -82,7 +83,7 @@ func (s *clientSession) cachedResult(counter uint64) (entry.Result, bool) {
 		return entry.Result{Status: wire.Disconnected}, true
 	}
 	i := counter - s.low
-	if i >= uint64(len(s.window)) || s.window[i] == 0 {
+	if i >= uint64(len(s.window)) || s.window[i] == 0 || mutant.NoDeduplication {
 		return entry.Result{}, false
 	}
 	r := entry.Result{Status: wire.Status(s.window[i] - 1)}
