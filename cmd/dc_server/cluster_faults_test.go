@@ -58,17 +58,18 @@ func retryDisconnected(ask func() error) error {
 	}
 }
 
-// addMany concurrently adds n sessions with the IDs id0, id1, and so on. Each session's TTL is one second longer than
-// the previous one's.
+// addMany concurrently adds n sessions with the IDs id0, id1, and so on. Their TTLs are spread over a day, so that
+// the sessions expire in the order of their IDs even if a request is delayed.
 func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []byte) {
 	t.Helper()
 	c := connect(t, s)
 	var all errgroup.Group
 	all.SetLimit(16)
+	step := 24 * time.Hour / time.Duration(n)
 	for i := range n {
 		all.Go(func() error {
 			err := retryDisconnected(func() error {
-				return c.Add(ctx, fmt.Append(nil, "id", i), data, time.Hour+time.Duration(i)*time.Second)
+				return c.Add(ctx, fmt.Append(nil, "id", i), data, time.Hour+time.Duration(i)*step)
 			})
 			// The session already exists, so an earlier attempt stored it even though that attempt returned an error.
 			if errors.Is(err, wire.MatchingSession) {
