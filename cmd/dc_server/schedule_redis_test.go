@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
@@ -32,7 +33,8 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 		"-redis", "UNIX:"+socket)
 	testutil.OK(s.t, proxy.Start())
 	proxy.KillOnCleanup(s.t)
-	cfg.Endpoints = append(cfg.Endpoints, redisEndpoint(proxy.Name, socket))
+	// The proxy comes first, because no fault freezes it.
+	cfg.Endpoints = slices.Insert(cfg.Endpoints, 0, redisEndpoint(proxy.Name, socket))
 
 	ctx, cancel := context.WithCancel(s.ctx)
 	done := make(chan struct{})

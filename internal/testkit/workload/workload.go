@@ -88,8 +88,10 @@ type Endpoint struct {
 
 // A Config describes the cluster under test and the pace of its clients.
 type Config struct {
-	Seed      uint64
-	Endpoints []Endpoint    // Endpoints lists the servers to test; at least two are required.
+	Seed uint64
+	// Endpoints lists the servers to test; at least two are required. No fault may freeze the first server or delay its
+	// connections (see waiting.go).
+	Endpoints []Endpoint
 	Timeout   time.Duration // how long a client waits for a response; at least twice the servers' timeout
 	Pause     time.Duration // the mean time that a client sleeps between two requests
 	Gate      sync.Locker   // Gate, if not nil, is locked for the duration of each request.
