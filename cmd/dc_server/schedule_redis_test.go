@@ -11,14 +11,18 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
 )
+
+// redisClientTimeout is twice the longest timeout of a server, as workload.Config requires.
+const redisClientTimeout = 2 * proxy.DefaultTimeout
 
 // startRedis starts a dc_client proxy, and runs every Redis workload against both the proxy and the nodes. The first
 // parameter is the directory that holds the dc_client binary. Call the returned function once the cluster has recovered
 // from all injected faults.
 func (s *schedule) startRedis(programs string, results *workload.Results) (finish func()) {
-	cfg := workload.Config{Seed: s.history.seed, Timeout: 5 * time.Second, Pause: 20 * time.Millisecond,
+	cfg := workload.Config{Seed: s.history.seed, Timeout: redisClientTimeout, Pause: 20 * time.Millisecond,
 		Gate: s.history.calls.RLocker(), Results: results,
 		Fail: func(rule, format string, args ...any) {
 			s.t.Errorf("seed %d: %s: %s", s.history.seed, rule, fmt.Sprintf(format, args...))
