@@ -25,7 +25,8 @@ var faults = []struct {
 		for _, n := range victims {
 			testutil.OK(s.t, n.Signal(syscall.SIGSTOP))
 		}
-		randomPause(s.rng, 3000)
+		// Some outages last until Redis clients give up on their waiting commands.
+		randomPause(s.rng, int(redisClientTimeout.Milliseconds()))
 		for _, n := range victims {
 			testutil.OK(s.t, n.Signal(syscall.SIGCONT))
 		}
