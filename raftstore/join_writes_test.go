@@ -107,8 +107,12 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 
 // TestWritesWhileJoining checks that no acknowledged write is lost while clients write to a node that is joining a
 // cluster.
+//
+// Its loops never sleep, so it needs the real clock. It does not run in parallel, because tests on the fake clock keep
+// the process so busy that Join's requests can time out.
 func TestWritesWhileJoining(t *testing.T) {
-	t.Parallel()
+	// Join needs a moment without sessions, which two writers may never leave. So they pause after this many writes.
+	const maxWritesBeforeJoin = 100
 	first, second := openJoinPair(t, func() {})
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
@@ -118,6 +122,9 @@ func TestWritesWhileJoining(t *testing.T) {
 		wg.Go(func() {
 			left := 20 // iterations to run after the node has joined
 			for i := 0; left > 0 && ctx.Err() == nil; i++ {
+				if i == maxWritesBeforeJoin {
+					<-joined
+				}
 				select {
 				case <-joined:
 					left--
