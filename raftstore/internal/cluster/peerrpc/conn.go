@@ -19,7 +19,7 @@ import (
 
 const (
 	dialTimeout = time.Second
-	// redialPause is the minimum delay between a failed dial and the next dial to the same peer.
+	// redialPause is how long requests to a peer get the error of a failed dial, instead of dialing again.
 	redialPause = 50 * time.Millisecond
 	maxInFlight = 1 << 14
 	maxConns    = 64
@@ -268,6 +268,13 @@ func (c *peerConn) opened(a *attempt, nc net.Conn, name string, err error) {
 		c.conn = client.NewConn(nc, cfg)
 	}
 	a.end(c.conn, err)
+}
+
+// forgetFailure lets the next dial start without waiting for redialPause.
+func (c *peerConn) forgetFailure() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err = nil
 }
 
 // retire closes conn, a replaced connection, once it has failed or has no request in flight. A silent connection may

@@ -104,6 +104,22 @@ func TestDialIsShared(t *testing.T) {
 	})
 }
 
+// TestConnectedIgnoresEarlierRefusal checks that a peer that has just started is not reported as dead. It may already
+// be the leader, and its followers would depose it.
+func TestConnectedIgnoresEarlierRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &slowNetwork{fails: syscall.ECONNREFUSED}
+		p := New(n, nil, noID)
+		defer p.Close()
+		if _, err := p.Connected(t.Context(), peerAt("a")); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Fatalf("before the peer starts: got %v, want ECONNREFUSED", err)
+		}
+		n.fails = nil
+		_, err := p.Connected(t.Context(), peerAt("a"))
+		testutil.OK(t, err)
+	})
+}
+
 func TestDialFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &slowNetwork{after: time.Millisecond, fails: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}
