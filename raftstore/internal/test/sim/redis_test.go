@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -150,8 +151,16 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		return func(bool) {}
 	}
 	s.postponeSince(began) // Let the faults hit running clients.
+	var isInconclusive atomic.Bool
+	fail := func(rule, format string, args ...any) {
+		if s.overloadExplains(rule) {
+			isInconclusive.Store(true)
+			return
+		}
+		s.fail(rule, format, args...)
+	}
 	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slowdown * simRequestTimeout, Pause: s.slowdown * simRedisPause,
-		Results: s.results, Fail: s.fail, PopsAreCertain: s.outcomesAreKnown()}
+		Results: s.results, Fail: fail, PopsAreCertain: s.outcomesAreKnown()}
 	clients := s.fabric.port("clients")
 	endpoint := func(machine string) workload.Endpoint {
 		return workload.Endpoint{Name: machine, Dial: clients.dialer(machine + simRedisPort)}
@@ -184,7 +193,21 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		for _, stop := range stops {
 			stop()
 		}
+		if isInconclusive.Load() {
+			s.starved = true
+		}
 	}
+}
+
+// overloadExplains reports whether a lack of CPU time may have caused a workload to report a violation of rule. The
+// rules for waiting commands assume that clients and servers read their connections promptly. On the fake clock, they
+// always do.
+func (s *sim) overloadExplains(rule string) bool {
+	if rule != workload.WrongTime && rule != workload.ClientHadGone {
+		return false
+	}
+	time.Sleep(simTick) // Let the pulse measure a pause that has just ended.
+	return s.pulse.overloaded(s.slowdown)
 }
 
 // checkPages checks that each member stores exactly the pages that are reachable from the roots of its collections.

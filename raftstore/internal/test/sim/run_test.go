@@ -47,7 +47,7 @@ type sim struct {
 	// void is true if this run's failures are ignored, because the injected faults exceeded what the store can
 	// tolerate.
 	void            bool
-	starved         bool // whether the test machine was too busy for the cluster to recover
+	starved         bool // whether a check was skipped, because the test machine was too busy
 	pulse           *pulse
 	slowdown        time.Duration // factor by which all timeouts are multiplied
 	recoveryTimeout time.Duration // how long the nodes may take to respond after all faults have ended
