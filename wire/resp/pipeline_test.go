@@ -133,6 +133,8 @@ func TestCommandAfterTimeoutIsExecuted(t *testing.T) {
 // TestPipelineRepliesLikeSingleCommands checks that a random pipeline gets the same replies as its commands executed
 // one at a time, even if the store rejects shared commits or reports conflicts.
 func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
+	// A pipeline must stay below 4 MiB. With more input behind a BLPOP, scheduling decides which BLPOPs are unblocked.
+	const maxBigValues = 9
 	big := strings.Repeat("x", 400<<10)
 	formats := []string{"SET K V", "SET K V NX", "SET K V XX GET", "SET K 7", "GET K", "DEL K", "DEL K K", "INCR K",
 		"APPEND K V", "MGET K K", "MSET K V K V", "RPUSH K V", "LPOP K", "LRANGE K 0 -1", "RENAME K K", "TYPE K",
@@ -142,6 +144,7 @@ func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			var pipeline strings.Builder
+			bigValues := 0
 			for range 300 {
 				args := strings.Fields(formats[rng.IntN(len(formats))])
 				for i, arg := range args {
@@ -151,7 +154,10 @@ func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 					case "V":
 						args[i] = fmt.Sprint(rng.IntN(100))
 					case "BIG":
-						args[i] = big
+						if bigValues < maxBigValues {
+							args[i] = big
+							bigValues++
+						}
 					}
 				}
 				pipeline.WriteString(command(args...))
