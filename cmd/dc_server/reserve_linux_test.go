@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -69,7 +70,8 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	data := bytes.Repeat([]byte("0123456789"), 3000)
 	stored := fillUntilRefused(t, ctx, servers[0], "first", data)
 	t.Logf("%d sessions stored", stored)
-	waitDiskWarning(t, ctx, leader)
+	// If both followers reach the limit first, the writes stop while the leader's own disk still has room.
+	waitDiskWarning(t, ctx, leader, diskfault.OwnDiskFull, diskfault.VotersDisksFull)
 	// Search the logs of all servers, because the leader may have changed.
 	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool {
 		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
@@ -107,7 +109,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 		free = append(free, testutil.FillDisk(t, disk, 0))
 	}
 	for _, s := range servers {
-		waitDiskWarning(t, ctx, s)
+		waitDiskWarning(t, ctx, s, diskfault.OwnDiskFull)
 	}
 	goesOn("full to the last byte")
 	restartAll(t, servers)
@@ -143,7 +145,7 @@ func TestLeadersDiskNearlyFull(t *testing.T) {
 			testutil.FillDisk(t, disks[i], 8<<20)
 		}
 	}
-	waitDiskWarning(t, ctx, leader)
+	waitDiskWarning(t, ctx, leader, diskfault.OwnDiskFull)
 	testutil.Until(t, func() error {
 		st, err := leader.Status(ctx)
 		if err == nil && (st.Leader == leader.Name || st.Leader == "") {
@@ -152,16 +154,17 @@ func TestLeadersDiskNearlyFull(t *testing.T) {
 		return err
 	})
 	testutil.Until(t, func() error { return connect(t, leader).Add(ctx, []byte("id"), []byte("hello"), time.Hour) })
-	waitDiskWarning(t, ctx, leader)
+	waitDiskWarning(t, ctx, leader, diskfault.OwnDiskFull)
 }
 
-// waitDiskWarning waits until s reports that its disk is nearly full, and checks that s still passes the readiness
-// check.
-func waitDiskWarning(t *testing.T, ctx context.Context, s *procs.Server) {
+// waitDiskWarning waits until s reports a warning that begins with one of the phrases, and checks that s still passes
+// the readiness check.
+func waitDiskWarning(t *testing.T, ctx context.Context, s *procs.Server, phrases ...string) {
 	t.Helper()
 	testutil.Until(t, func() error {
 		st, err := s.Status(ctx)
-		if err == nil && !strings.Contains(st.DiskTrouble, "the disk is nearly full") {
+		isReported := func(phrase string) bool { return diskfault.Find(st.DiskTrouble, phrase) != "" }
+		if err == nil && !slices.ContainsFunc(phrases, isReported) {
 			err = fmt.Errorf("%s says of its disk %q", s.Name, st.DiskTrouble)
 		}
 		return err
