@@ -70,23 +70,25 @@ func TestSharedCommitOmitsABlockedClient(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
 		root := s.direct("root").raw()
-		var conns []redisConn
+		first := s.direct("blog").connect("SELECT 3", "SET n old")
 		release := root.reserve(store.Name{DB: 3, Key: "n"})
-		for i, name := range []string{"blog1", "blog2", "blog3", "blog4"} {
+		first.send("GETDEL n")
+		time.Sleep(time.Millisecond)
+		var conns []redisConn
+		for i, name := range []string{"blog1", "blog2", "blog3"} {
 			conns = append(conns, s.direct(name).connect("SELECT 3"))
 			conns[i].send(fmt.Sprint("INCRBY n ", 1<<i))
 			time.Sleep(time.Millisecond)
 		}
-		// The first command commits alone. The others then share a commit, which waits for the next reservation.
-		root.send(read(store.ToChange, store.Name{DB: 3, Key: "n"},
-			store.Name(reservation.NewMarker(reservation.MaxLease).Name())))
-		time.Sleep(time.Millisecond)
-		root.send(release)
-		expect(t, "the first command", conns[0].receive(), "1")
-		time.Sleep(time.Millisecond)
-		s.block("blog3")
-		expect(t, "the command before the blocked client's", conns[1].receive(), "3")
-		expect(t, "the command after the blocked client's", conns[3].receive(), "11")
+		// The first command commits alone. The others then share a commit, which creates the key and so waits for the
+		// reservation of the key set. A second reservation of the key itself could be granted too late.
+		root.reserve(store.Name{DB: 3, Key: virtualkey.KeySet})
+		root.want(release, wire.OK)
+		expect(t, "the first command", first.receive(), "old")
+		expect(t, "the shared commit before the block", conns[0].arrived(), silence)
+		s.block("blog2")
+		expect(t, "the command before the blocked client's", conns[0].receive(), "1")
+		expect(t, "the command after the blocked client's", conns[2].receive(), "5")
 	})
 }
 
