@@ -46,10 +46,10 @@ func viaSnapshot(t *testing.T, m *Machine) *Machine {
 func TestFencedWriteIsNotRecorded(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applied, late := by("", addOp("applied", 1000, "data")), by("", addOp("late", 1000, "data"))
-	applied.Low, late.Low = 1, 1
+	late.Low = applied.Counter // The first request stays pending, so that it can be retried.
 	wantStatus(t, m, withOwners, applied, wire.OK)
 	rules := changeOf(partOf(wire.DoStore, internalkey.Access, []byte("{}"), 0))
-	rules.Low = 1
+	rules.Low = applied.Counter
 	wantStatus(t, m, withOwners, rules, wire.OK)
 
 	wantStatus(t, m, withOwners, applied, wire.OK) // A retry still gets its result.
