@@ -37,7 +37,10 @@ func holdContestedElection(t *testing.T) (winner, loser *testcluster.Node) {
 	c := testcluster.Start(t, 3)
 	rafttest.MakeLeader(t, c.Nodes["n3"])
 	c.Newest()
+	// n3 votes only for a node that has its whole log, so none of its entries may still be in flight.
+	c.Leader()
 	c.Agree()
+	synctest.Wait()
 	winner, loser = c.Nodes["n2"], c.Nodes["n1"]
 	loser.Isolate()
 	testutil.OK(t, rafttest.TakeOver(loser.Store))
