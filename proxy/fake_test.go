@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -36,9 +37,10 @@ type fakeServer struct {
 	dials           []time.Time
 	ops             []wire.Op // client operations received, excluding pings and health checks
 	pings           int
-	closeOnFarewell bool // whether to close a connection that asks to be notified of a shutdown
-	silentUpTo      int  // the server never responds on the first silentUpTo connections
-	made            int  // number of connections accepted
+	symptoms        string // the latest report of symptoms, in the order of arrival
+	closeOnFarewell bool   // whether to close a connection that asks to be notified of a shutdown
+	silentUpTo      int    // the server never responds on the first silentUpTo connections
+	made            int    // number of connections accepted
 
 	open    atomic.Int32                   // number of open connections
 	guide   atomic.Pointer[wire.Guide]     // response to the proxy's query for the cluster leader, or nil
@@ -167,6 +169,8 @@ func (f *fakeServer) answer(c *fakeConn) {
 			f.pings++
 		case string(id) == wire.Farewell:
 			c.farewellRequest = m
+		case bytes.HasPrefix(id, []byte(symptom.ReportPrefix)):
+			f.symptoms = string(id)
 		case len(id) != healthCheckIDLen:
 			f.ops = append(f.ops, opOf(m))
 		}
@@ -283,6 +287,12 @@ func (f *fakeServer) set(decide func(op wire.Op, id []byte) action) {
 	f.mu.Lock()
 	f.decide = decide
 	f.mu.Unlock()
+}
+
+func (f *fakeServer) latestReport() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.symptoms
 }
 
 // freeze simulates SIGSTOP: the server accepts connections but sends no responses.

@@ -2,7 +2,6 @@ package proxy_test
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,26 +9,18 @@ import (
 	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/proxy"
-	"github.com/distcache/distcache/wire"
 )
 
 // openReporting opens a proxy that sends reports. The returned function checks, without letting any time pass, whether
 // the first server has been told that it is the proxy's last.
 func (w *testEnv) openReporting() (wantLast func(bool)) {
-	var isLast atomic.Bool
-	w.servers[0].set(func(_ wire.Op, id []byte) action {
-		if report, ok := strings.CutPrefix(string(id), symptom.ReportPrefix); ok {
-			isLast.Store(strings.Contains(report, string(symptom.LastServer)))
-		}
-		return reject(wire.NotOK)
-	})
 	w.open(proxy.Config{})
 	symptom.SetReport(w.Proxy, nil, symptom.Validity{})
 	time.Sleep(time.Minute)
 	return func(want bool) {
 		w.t.Helper()
 		synctest.Wait()
-		if got := isLast.Load(); got != want {
+		if got := strings.Contains(w.servers[0].latestReport(), string(symptom.LastServer)); got != want {
 			w.t.Errorf("the first server is reported as the last: %v, want %v", got, want)
 		}
 	}
