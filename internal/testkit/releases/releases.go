@@ -29,6 +29,7 @@ var All = []Release{
 	{"0.7.0", "54634afc"},
 	{"0.8.0", "9451087e"},
 	{"0.9.0", "94437593"},
+	{"0.10.0", "37d004d0"},
 }
 
 // First returns the oldest release.
