@@ -119,8 +119,8 @@ func AddSealRing(path string, epoch time.Duration) (SealRing, error) {
 // encrypted with either file can be read. The newest ring of path remains its newest ring.
 func MergeSealKey(path, from string) error { return seal.Merge(path, from) }
 
-// DropSealRing removes a key ring from the key file at path. Data that is encrypted with the ring can no longer be
-// read.
+// DropSealRing removes a key ring from the key file at path. A running node writes the ring back if its stored
+// items need it. Any other data that is encrypted with the ring, such as a backup, can no longer be read.
 func DropSealRing(path, ring string) error {
 	id, err := seal.ParseRing(ring)
 	if err != nil {

@@ -26,8 +26,8 @@ can therefore read live data, but nothing that expired in an earlier epoch.
 
 To rotate keys, use -add, which adds a new key ring to FILE, and send SIGHUP to each dc_server. Once
 all nodes have the new ring, they use it for new sessions and re-encrypt the records. -drop RING
-removes a ring, which makes the data sealed with it unreadable. Before you drop a ring, wait until
-"dc_admin status" shows that older rings are not needed.
+removes a ring. First wait until "dc_admin status" shows that older rings are not needed: a running
+node writes a needed ring back, but a node that starts without it cannot read the ring's data.
 
 -merge OTHER copies the rings of the key file OTHER into FILE. Use it if stored data or a backup
 needs a ring that FILE lacks.

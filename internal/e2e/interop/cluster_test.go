@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -117,6 +118,18 @@ func (f *testCluster) ensureRunning(t *testing.T) {
 			return redisCommand(at.redis, "SET", "a", "1") == "OK"
 		})
 	}
+}
+
+// admin runs dc_admin on the leader, and returns its output.
+func (f *testCluster) admin(t *testing.T, args ...string) string {
+	t.Helper()
+	connect := []string{"-connect", "UNIX:" + filepath.Join(f.waitForLeader(t).Dir, "admin.sock")}
+	command := exec.CommandContext(t.Context(), filepath.Join(bin, "dc_admin"), append(connect, args...)...)
+	out, err := command.CombinedOutput()
+	if err != nil {
+		t.Fatalf("dc_admin %v: %v\n%s", args, err, out)
+	}
+	return string(out)
 }
 
 // waitForLeader waits until the cluster has a leader and returns it.

@@ -5,8 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -110,18 +108,6 @@ func limitCommand(t *testing.T, guide string) []string {
 	testutil.OK(t, err)
 	args[i] = strconv.Itoa(keys / guideScale)
 	return args
-}
-
-// admin runs dc_admin on the leader, and returns its output.
-func (s *guideSite) admin(t *testing.T, args ...string) string {
-	t.Helper()
-	connect := []string{"-connect", "UNIX:" + filepath.Join(s.waitForLeader(t).Dir, "admin.sock")}
-	command := exec.CommandContext(t.Context(), filepath.Join(bin, "dc_admin"), append(connect, args...)...)
-	out, err := command.CombinedOutput()
-	if err != nil {
-		t.Fatalf("dc_admin %v: %v\n%s", args, err, out)
-	}
-	return string(out)
 }
 
 // enqueue stores a job in the guide's database for queues.

@@ -69,6 +69,23 @@ func (m *Machine) ItemsByRing() map[seal.RingID]int {
 	return items
 }
 
+// NeedsRing reports whether any item is encrypted with the key ring, including the items that a restore has staged. It
+// may be called after Close.
+func (m *Machine) NeedsRing(ring seal.RingID) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	number := m.c.rings.find(ring)
+	if number == 0 {
+		return false
+	}
+	for s := range m.c.each {
+		if s.sealedBy[number] > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // SealedRecords returns how many bytes the keys and values of all records would take if every record were encrypted.
 func (m *Machine) SealedRecords() uint64 {
 	m.mu.RLock()

@@ -29,16 +29,21 @@ func (s *Sealer) missingRings(m *state.Machine) (rings []string, items int) {
 
 // describeMissing explains that stored items need the given key rings, and how to fix that.
 func (s *Sealer) describeMissing(rings []string, items int) string {
-	what := "the key ring " + rings[0]
-	if len(rings) > 1 {
-		what = "the key rings " + strings.Join(rings, ", ")
-	}
+	what := describeRings(rings)
 	why, remedy := "its key file lacks "+what, `merge it with the original key file ("dc_admin seal-key -merge")`
 	if s.keys == nil {
 		why, remedy = "it has no key file and needs "+what, "restart it with -seal and the original key file"
 	}
 	return fmt.Sprintf("%s cannot decrypt %d of its stored items, because %s: %s, or flush the data if the key is lost",
 		s.Name, items, why, remedy)
+}
+
+// describeRings returns a phrase that names one or more key rings.
+func describeRings(rings []string) string {
+	if len(rings) > 1 {
+		return "the key rings " + strings.Join(rings, ", ")
+	}
+	return "the key ring " + rings[0]
 }
 
 // logMissingRings logs which key rings the stored items need and this node lacks, whenever that changes.

@@ -61,8 +61,9 @@ type Sealer struct {
 	// warnNoSpace ensures that the warning about records that stay plaintext for lack of space is logged only once.
 	warnNoSpace sync.Once
 
-	mu     sync.Mutex
-	logged map[string]string // logged maps each node name to the key problem that was last logged for it.
+	mu      sync.Mutex
+	logged  map[string]string // logged maps each node name to the key problem that was last logged for it.
+	unsaved string            // unsaved describes the needed rings that the key file lacks; see keyfile.go.
 }
 
 // New returns a Sealer, and loads o.KeyFile if it is set.
@@ -100,9 +101,11 @@ func New(o Options) (*Sealer, error) {
 	return s, nil
 }
 
-// Close erases the keys from memory.
+// Close erases the keys from memory. It first checks the key file, because a tool may have replaced the file just
+// before it stopped the node.
 func (s *Sealer) Close() {
 	if s.keys != nil {
+		s.saveNeededRings()
 		s.keys.Close()
 	}
 }
@@ -135,6 +138,9 @@ func (s *Sealer) Reset() { s.decided.Store(nil) }
 // Run starts two background tasks: one re-encrypts records, and the other purges plaintext from the node's files. Both
 // run until the replica n stops. The caller must pass the results of polling the other members to the returned watcher.
 func (s *Sealer) Run(n *replica.Replica) probe.Watcher {
+	if s.keys != nil {
+		s.keys.SetOwner(ringOwner{n.State, s.Logger})
+	}
 	n.Go(func() { s.resealLoop(n) })
 	n.Go(func() { newCleaner(s, n).run() })
 	return &watcher{Sealer: s, n: n}
@@ -178,6 +184,9 @@ func (s *Sealer) Status(m *state.Machine) (st Status) {
 	}
 	if s.keys != nil {
 		st.Rings, st.Since = s.Rings(), s.Dir.Identity().SealedSince
+	}
+	if unsaved := s.unsavedRings(); unsaved != "" {
+		st.Trouble = strings.TrimSuffix(unsaved+"; "+st.Trouble, "; ")
 	}
 	if rings, items := s.missingRings(m); items > 0 {
 		st.Undecryptable = items

@@ -54,8 +54,9 @@ func (w *watcher) Interval() time.Duration {
 	return w.Tick
 }
 
-// advanceKeys erases the encryption keys that have expired according to the cluster's log time.
-func (s *Sealer) advanceKeys(n *replica.Replica) {
+// maintainKeys erases the encryption keys that have expired according to the cluster's log time, and keeps the needed
+// key rings in the key file.
+func (s *Sealer) maintainKeys(n *replica.Replica) {
 	if s.keys == nil {
 		return
 	}
@@ -63,13 +64,14 @@ func (s *Sealer) advanceKeys(n *replica.Replica) {
 	if err := s.keys.Advance(stamp); err != nil {
 		s.warnLog.Warn("cannot erase expired keys from the key file", "error", err)
 	}
+	s.saveNeededRings()
 }
 
 // Observe implements [probe.Watcher]. If a majority of the voters has responded, Observe decides whether to encrypt new
 // data, and with which key ring.
 func (w *watcher) Observe(all probe.Results) {
 	s, n := w.Sealer, w.n
-	s.advanceKeys(n)
+	s.maintainKeys(n)
 	w.logMissingRings()
 	v, own := w.collectKeys(n.ID, all, time.Now()), s.rings()
 	items := itemsByRingID(n.State)

@@ -10,6 +10,7 @@
 //     session use a key that is never destroyed; see [Forever].
 //  3. When the Raft log's time passes the end of an epoch, every node advances its chain ([Keys.Advance]) and
 //     overwrites the old keys, in memory and in the key file.
+//  4. A running node keeps each ring that stored items need, even if the key file is replaced; see reload.go.
 //
 // An attacker who obtains the disk and the key file can therefore decrypt live sessions, but no copy of a session that
 // expired in an earlier epoch. A session that was removed before it expired can be decrypted until its epoch ends.

@@ -396,7 +396,7 @@ func Merge(path, from string) error {
 	})
 }
 
-// Drop removes the key ring id from the key file at path. Data encrypted with that ring can no longer be decrypted.
+// Drop removes the key ring id from the key file at path. A running node that needs the ring writes it back.
 func Drop(path string, id RingID) error {
 	return update(path, func(rings []*ring) ([]*ring, error) {
 		var left []*ring

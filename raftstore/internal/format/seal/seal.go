@@ -8,11 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
-
-	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 )
 
 const (
@@ -63,22 +60,28 @@ var (
 
 // Keys encrypts and decrypts data with the key rings of one key file. It is safe for concurrent use.
 type Keys struct {
+	// path may be a symlink. It is followed at every reload, because tools such as Kubernetes change the link's target.
 	path     string
 	readOnly bool // see ReadOnly
 
-	fileMu sync.Mutex // held while the key file is read or written
+	// fileMu is held while the key file is read or written, and guards the next four fields.
+	fileMu  sync.Mutex
+	owner   Owner
+	listing listing
+	dropped []*ringKeys // dropped holds the rings that have left the key file, until they are erased; see reload.go.
+	stale   bool        // stale is true if the key file still holds expired keys that were destroyed in memory.
+
 	mu     sync.RWMutex
-	rings  []*ringKeys // ordered from oldest to newest
+	rings  []*ringKeys // rings is ordered from oldest to newest. Changing it requires both mutexes.
 	active RingID      // ring used for encryption
 	now    uint64      // now is the time passed to the most recent Advance call, in Unix milliseconds.
-	// stale is true if the key file still holds expired keys that were already destroyed in memory. It is guarded by
-	// fileMu.
-	stale bool
 }
 
 // ringKeys is a key ring together with caches of the keys derived from it.
 type ringKeys struct {
 	*ring
+	droppedAt time.Time // droppedAt is when the ring was added to Keys.dropped.
+
 	mu      sync.RWMutex
 	ciphers map[uint64]cipher.AEAD // ciphers caches the ring's ciphers by epoch number.
 	// checkpoints caches the chain keys of some future epochs, so that deriving a distant key takes fewer steps.
@@ -100,15 +103,11 @@ func newRingKeys(r *ring) *ringKeys {
 // Open loads the key file at path. It also rewrites the file, so that a file that cannot be replaced is detected at
 // startup. The exception is a read-only key file; see [Keys.ReadOnly].
 func Open(path string) (*Keys, error) {
-	real, err := filepath.EvalSymlinks(path) // replace the symlink's target, not the symlink
+	fi, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keys{path: real}
-	if fi, err := os.Stat(real); err == nil && isReadOnly(fi) {
-		// Follow the symlink at every reload, because Kubernetes updates a Secret by changing the link's target.
-		k.path, k.readOnly = path, true
-	}
+	k := &Keys{path: path, readOnly: isReadOnly(fi)}
 	if err := k.Reload(); err != nil {
 		return nil, err
 	}
@@ -119,90 +118,11 @@ func Open(path string) (*Keys, error) {
 // a file is never rewritten. Expired keys are then destroyed only in memory, and can be derived again from the file.
 func (k *Keys) ReadOnly() bool { return k.readOnly }
 
-// Reload rereads the key file to pick up added or dropped key rings, and then rewrites the file. Reloading an older
-// copy of the file does not bring back destroyed keys. If the disk is full, the rewrite is left to a later
-// [Keys.Advance].
-func (k *Keys) Reload() error {
-	k.fileMu.Lock()
-	defer k.fileMu.Unlock()
-	err := k.refresh()
-	if fsutil.IsDiskFull(err) {
-		k.stale = true
-		return nil
-	}
-	return err
-}
-
-// refresh reloads the key file and writes it back without the keys that have expired. The caller must hold k.fileMu.
-func (k *Keys) refresh() error {
-	if k.readOnly {
-		rings, err := loadOne(k.path)
-		if err != nil {
-			return err
-		}
-		k.stale = false
-		return k.adopt(rings)
-	}
-	unlock, err := lock(k.path)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	rings, err := loadLocked(k.path)
-	if err != nil {
-		return err
-	}
-	if err := k.adopt(rings); err != nil {
-		return err
-	}
-	if err := store(k.path, k.currentRings()); err != nil {
-		return fmt.Errorf("cannot rewrite the seal key file, which is required once per epoch: %w", err)
-	}
-	k.stale = false
-	return nil
-}
-
-// adopt replaces k's rings with the given rings from the key file. Rings that k already has keep their cached ciphers.
-func (k *Keys) adopt(rings []*ring) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	known := make(map[RingID]*ringKeys)
-	for _, r := range k.rings {
-		known[r.id] = r
-	}
-	for _, r := range rings {
-		if old := known[r.id]; old != nil && old.root != r.root {
-			return fmt.Errorf("key ring %s has different keys in the key file than in memory", r.id)
-		}
-		if err := r.advance(k.now); err != nil {
-			return err
-		}
-	}
-	var list []*ringKeys
-	for _, r := range rings {
-		old := known[r.id]
-		if old == nil {
-			list = append(list, newRingKeys(r))
-			continue
-		}
-		delete(known, r.id)
-		old.forget(r.epoch)
-		r.wipe()
-		list = append(list, old)
-	}
-	for _, r := range known { // Erase the key rings that were in memory but are no longer in the key file.
-		r.wipe()
-	}
-	k.rings = list
-	if k.ring(k.active) == nil {
-		k.active = list[len(list)-1].id
-	}
-	return nil
-}
-
 // ring returns the key ring with the given ID, or nil. The caller must hold k.mu.
-func (k *Keys) ring(id RingID) *ringKeys {
-	for _, r := range k.rings {
+func (k *Keys) ring(id RingID) *ringKeys { return findRing(k.rings, id) }
+
+func findRing(rings []*ringKeys, id RingID) *ringKeys {
+	for _, r := range rings {
 		if r.id == id {
 			return r
 		}
@@ -332,7 +252,7 @@ func (k *Keys) advance(now uint64) (moved bool, err error) {
 		}
 	}
 	k.now = max(k.now, now)
-	for _, r := range k.rings {
+	for _, r := range k.ringsInMemory() {
 		before := r.epoch
 		r.forget(now / r.length)
 		moved = moved || r.epoch != before
@@ -565,10 +485,12 @@ func (r RingInfo) Early(now uint64) bool {
 
 // Close erases the keys from memory.
 func (k *Keys) Close() {
+	k.fileMu.Lock()
+	defer k.fileMu.Unlock()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, r := range k.rings {
+	for _, r := range k.ringsInMemory() {
 		r.wipe()
 	}
-	k.rings = nil
+	k.rings, k.dropped = nil, nil
 }

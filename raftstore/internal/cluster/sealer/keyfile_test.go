@@ -1,0 +1,76 @@
+package sealer_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+)
+
+// startWithAddedRing starts a node, adds a key ring, and stores session 1 with that ring. It also returns the path of a
+// key file that lacks the ring.
+func startWithAddedRing(t *testing.T) (n *testcluster.Node, ring, oldFile string) {
+	t.Helper()
+	k := rafttest.NewKeyring(t, time.Hour)
+	n = testcluster.Start(t, 1, k.Install).Leader()
+	added, err := raftstore.AddSealRing(n.Config.Seal, time.Hour)
+	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
+	waitForRing(t, n, added.ID.String())
+	rafttest.Add(t, n.Store, 1)
+	return n, added.ID.String(), k.Path
+}
+
+func TestOldKeyFileLosesNothing(t *testing.T) {
+	for name, next := range map[string]func(*testing.T, *testcluster.Node){
+		"nothing": func(*testing.T, *testcluster.Node) {},
+		"reload":  func(t *testing.T, n *testcluster.Node) { testutil.OK(t, n.ReloadSeal()) },
+		"restart": func(_ *testing.T, n *testcluster.Node) {
+			n.Stop()
+			n.Start()
+		},
+	} {
+		testutil.RunBubble(t, "followed by "+name, func(t *testing.T) {
+			n, ring, oldFile := startWithAddedRing(t)
+			testutil.OK(t, os.Rename(oldFile, n.Config.Seal))
+			next(t, n)
+			testcluster.Eventually(t, func() error {
+				rings, err := raftstore.ShowSealKey(n.Config.Seal)
+				if !slices.ContainsFunc(rings, func(r raftstore.SealRing) bool { return r.ID.String() == ring }) {
+					return errors.Join(errors.New("the key file lacks the added ring"), err)
+				}
+				return nil
+			})
+			waitForRing(t, n, ring)
+			rafttest.WantSession(t, n.Store, 1)
+		})
+	}
+}
+
+func TestStatusWarnsThatARestartWouldLoseARing(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		n, ring, _ := startWithAddedRing(t)
+		waitForWarning := func(want bool) {
+			t.Helper()
+			testcluster.Eventually(t, func() error {
+				trouble := n.Status().SealTrouble
+				if strings.Contains(trouble, "a restart of n1 would lose the key ring "+ring) != want {
+					return fmt.Errorf("the status says %q", trouble)
+				}
+				return nil
+			})
+		}
+		testutil.OK(t, os.Rename(n.Config.Seal, n.Config.Seal+".moved"))
+		waitForWarning(true)
+		rafttest.WantSession(t, n.Store, 1)
+		testutil.OK(t, os.Rename(n.Config.Seal+".moved", n.Config.Seal))
+		waitForWarning(false)
+	})
+}
