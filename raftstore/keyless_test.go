@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -104,5 +105,25 @@ func TestKeyErasedEarlyDeletesNothing(t *testing.T) {
 		}
 		_, err = s.Load(t.Context(), []byte("login"), false)
 		testutil.OK(t, err)
+	})
+}
+
+// TestReadRepairKeepsANewerWrite stores a login again after a read has found it keyless, before the read deletes it.
+func TestReadRepairKeepsANewerWrite(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		s := openWithLogin(t, &ahead)
+		name := state.Name{In: state.Records, ID: []byte("login")}
+		found, _, err := s.read(t.Context(), replica.Query{In: name.In, ID: name.ID, Data: true})
+		testutil.OK(t, err)
+		ahead.Store(int64(3 * time.Hour))
+		testutil.Eventually(t, "the record has outlived its key", func() bool { return s.isKeyless(&found) })
+
+		_, err = s.Put(t.Context(), name.ID, wire.Record{Value: []byte("new")}, wire.Condition{})
+		testutil.OK(t, err)
+		s.deleteKeyless(t.Context(), []state.Name{name}, []state.Data{found})
+		if _, err := s.Load(t.Context(), name.ID, true); err != nil {
+			t.Errorf("reading the new login: %v", err)
+		}
 	})
 }

@@ -100,3 +100,19 @@ func TestServerMovesToOtherIPVersion(t *testing.T) {
 		})
 	}
 }
+
+// TestFailedProbeIsRepeated moves a server to a slow route of the other IP version after a probe has found nothing.
+func TestFailedProbeIsRepeated(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		d := newDualStack(t)
+		slow := route{delay: 300 * time.Millisecond}
+		for _, v6 := range []route{dropped, slow} {
+			if _, err := d.dialOver(refused, v6); err != refused.err {
+				t.Fatalf("got %v, want a refusal that starts a probe", err)
+			}
+			time.Sleep(2 * probeTimeout)
+		}
+		_, err := d.dialOver(refused, slow)
+		testutil.OK(t, err)
+	})
+}

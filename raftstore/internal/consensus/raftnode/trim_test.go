@@ -3,6 +3,7 @@ package raftnode
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -105,4 +106,54 @@ func TestTrimNowReadsLittle(t *testing.T) {
 	if got := last - first + 1; got != kept {
 		t.Errorf("the log has %d entries, want %d", got, kept)
 	}
+}
+
+// largeMachine is a machine whose state file is much larger than any Raft log of a test.
+type largeMachine struct{ *machine }
+
+func (m largeMachine) Flushed() (uint64, int64) { return m.applied.Load(), 1 << 30 }
+
+// memoryFiles keeps a Raft log in memory.
+type memoryFiles struct{ *raft.InmemStore }
+
+func openMemoryFiles(string, raftlog.Options) (raftlog.Files, error) {
+	return memoryFiles{raft.NewInmemStore()}, nil
+}
+
+func (f memoryFiles) Get(key []byte) ([]byte, error) {
+	value, _ := f.InmemStore.Get(key) // Its only error is a missing key, which is no error for raftlog.Files.
+	return value, nil
+}
+
+func (memoryFiles) Close() error { return nil }
+
+// TestLongLogIsKeptForFollower checks that a periodic trim keeps more than logEntries entries for a follower that lacks
+// them.
+func TestLongLogIsKeptForFollower(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const entries = logEntries + 100
+		m := &machine{entered: make(chan struct{}, entries), let: make(chan struct{})}
+		close(m.let)
+		o := options(t, largeMachine{m}, raftlog.Options{OpenFiles: openMemoryFiles})
+		n, err := Start(o)
+		testutil.OK(t, err)
+		defer n.Close()
+		testutil.OK(t, n.Bootstrap([]Member{{ID: n.ID(), Address: "local"}}))
+		n.StartElection(t.Context())
+		<-n.Leads()
+		testutil.OK(t, n.AddNonvoter("n2/00000002", "unreachable"))
+		for range entries - 1 {
+			n.Propose([]byte{0})
+		}
+		_, err = n.Propose([]byte{0})()
+		testutil.OK(t, err)
+
+		testutil.Eventually(t, "the trim takes its snapshot", func() bool {
+			return n.raft.Stats()["last_snapshot_index"] != "0"
+		})
+		synctest.Wait()
+		if first, err := o.Log.FirstIndex(); first != 1 || err != nil {
+			t.Errorf("the log begins at %d (error %v), but the follower lacks all entries", first, err)
+		}
+	})
 }
