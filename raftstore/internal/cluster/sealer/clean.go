@@ -20,8 +20,8 @@ import (
 // happen on a quiet node. Two mechanisms remove them:
 //
 //  1. Entries older than Config.LogAge are deleted, and the Raft log's files are rewritten. The log therefore holds
-//     nothing of a session that was added more than twice that time ago. This applies to all nodes, and costs an idle
-//     node nothing.
+//     nothing of a session that was added more than twice that time ago, unless it is too long to rewrite. This applies
+//     until mechanism 2 has finished, and costs an idle node nothing.
 //  2. Once sealing (encryption at rest) is enabled and the last plaintext session is gone, the state file is compacted
 //     and the log keeps only later entries. From then on none of the node's files contain plaintext. The node records
 //     this in node.json, and starts over if another plaintext session arrives.
@@ -140,8 +140,8 @@ func (c *cleaner) cleanLog() error {
 	// Rewrite the Raft log once after startup. After that, rewrite it only if more unencrypted data has been written.
 	if !c.clean || c.mark.plain != c.plain {
 		err := c.cleanLogTo(c.mark.index)
-		// It is no error if the Raft log is too long to rewrite. A log that grows so fast soon overwrites the bytes of
-		// the deleted entries anyway.
+		// It is no error if the Raft log is too long to rewrite. The bytes of the deleted entries then remain until
+		// their space is reused or a later rewrite succeeds. In a file that was once much larger, reuse is slow.
 		if err != nil && !errors.Is(err, raftlog.ErrTooLong) {
 			return err
 		}
