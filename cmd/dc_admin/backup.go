@@ -28,6 +28,9 @@ FILE is replaced only when the backup is complete. Its mode is 0600 because, lik
 it contains TLS secrets and logins. Sealed (encrypted) data stays sealed, so you need the seal key
 to restore it.
 
+With "-", notices are omitted if they could end up in the backup: after 2>&1, or if standard output
+and standard error are both pipes, as under ssh. Errors are always printed.
+
 A backup fails if the node's state file is damaged. With -salvage, it leaves out the sessions and
 records that cannot be read, and reports their number. Use this if no other node has the data.
 
@@ -76,8 +79,12 @@ func backup(ctx context.Context, c *call) error {
 		})
 	}
 	if path == "-" {
-		out := &contextWriter{ctx: ctx, w: c.out} // Unlike other output, a backup is subject to -timeout.
+		// Unlike other output, a backup is subject to -timeout.
+		out := &countingWriter{w: &contextWriter{ctx: ctx, w: c.out}}
 		if err := write(out); err != nil {
+			return err
+		}
+		if err := checkOnlyBackup(c.stdout, out.n); err != nil {
 			return err
 		}
 		fmt.Fprintln(c.stderr, backupContents(info))

@@ -83,6 +83,7 @@ type call struct {
 	node        *admin.Client
 	operands    []string
 	out         io.Writer
+	stdout      io.Writer         // stdout is the stream behind out. Commands inspect it, but write to out.
 	stderr      io.Writer         // stderr is where progress, prompts and warnings are printed.
 	terminal    bool              // true if stderr is a terminal
 	promptInput io.Reader         // source of replies to confirmation prompts; nil without a terminal
@@ -98,6 +99,10 @@ type call struct {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts, set := newOptions()
 	operands, err := set.Parse(args, stdout)
+	if err != nil {
+		return err
+	}
+	stderr, err = opts.noticeWriter(operands, stdout, stderr)
 	if err != nil {
 		return err
 	}
@@ -133,6 +138,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts.tls.ConfigureDialing(opts.connect)
 	c := &call{options: opts, operands: operands[1:], stderr: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
 		terminal: terminalOf(stderr) != nil, promptInput: terminalInput(stderr), interrupted: cmd.interruptHint()}
+	c.stdout = stdout
 	c.out = watchedWriter{&contextWriter{ctx: ctx, w: stdout}, &c.activity}
 	for _, warning := range warnings {
 		c.warnf("%s", warning)

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// openOutput opens the file at path for writing, as a shell does for a redirection.
+func openOutput(t *testing.T, path string, flags int) *os.File {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flags, 0o600)
+	testutil.OK(t, err)
+	t.Cleanup(func() { f.Close() })
+	return f
+}
+
+// openPipe returns the writing end of a pipe, and a function that closes the pipe and returns its contents.
+func openPipe(t *testing.T) (w *os.File, drain func() []byte) {
+	t.Helper()
+	r, w, err := os.Pipe()
+	testutil.OK(t, err)
+	return w, func() []byte {
+		defer r.Close()
+		w.Close()
+		b, err := io.ReadAll(r)
+		testutil.OK(t, err)
+		return b
+	}
+}
+
+func TestRedirectedBackupIsIntact(t *testing.T) {
+	withSessions(t, "alpha")
+	t.Setenv("DC_ADMIN_MISSPELLED", "1") // This variable and -json each cause a warning before the backup.
+	args := []string{"backup", "-", "-json"}
+
+	t.Run("one file", func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "backup")
+		testutil.OK(t, run(t.Context(), args, openOutput(t, path, 0), openOutput(t, path, 0)))
+		mustRun(t, "restore", "-discard", path)
+	})
+	t.Run("pipes that are merged later", func(t *testing.T) {
+		stdout, drainStdout := openPipe(t)
+		stderr, drainStderr := openPipe(t)
+		testutil.OK(t, run(t.Context(), args, stdout, stderr))
+		merged := append(drainStdout(), drainStderr()...)
+		_, err := raftstore.ReadBackup(bytes.NewReader(merged), nil)
+		testutil.OK(t, err)
+	})
+	t.Run("standard output by name", func(t *testing.T) {
+		testutil.NeedsLinux(t, "the links in /dev/fd")
+		out := openOutput(t, filepath.Join(t.TempDir(), "backup"), 0)
+		testutil.OK(t, run(t.Context(), []string{"backup", fmt.Sprint("/dev/fd/", out.Fd())}, out, out))
+		mustRun(t, "restore", "-discard", out.Name())
+	})
+	t.Run("separate notices", func(t *testing.T) {
+		out := openOutput(t, filepath.Join(t.TempDir(), "backup"), 0)
+		stderr, drain := openPipe(t)
+		testutil.OK(t, run(t.Context(), args, out, stderr))
+		if notices := string(drain()); !strings.HasSuffix(notices, "does not use it\n1 sessions\n") {
+			t.Errorf("got the notices %q", notices)
+		}
+	})
+}
+
+func TestBackupIntoUsedFileFails(t *testing.T) {
+	withSessions(t, "alpha")
+	for name, flags := range map[string]int{"appended": os.O_APPEND, "overwritten in part": 0} {
+		path := filepath.Join(t.TempDir(), "backup")
+		testutil.OK(t, os.WriteFile(path, bytes.Repeat([]byte("nohup: ignoring input\n"), 100), 0o600))
+		err := run(t.Context(), []string{"backup", "-"}, openOutput(t, path, flags), io.Discard)
+		if !strings.Contains(fmt.Sprint(err), "bytes of other data") {
+			t.Errorf("%s: got %v", name, err)
+		}
+		if _, _, notes := runWithStatus(t, "backup", "-verify", path); !strings.Contains(notes, "an intact backup") {
+			t.Errorf("%s: -verify printed %q", name, notes)
+		}
+	}
+}
+
+func TestSalvageNeedsSeparateStandardError(t *testing.T) {
+	withSessions(t, "alpha")
+	out, drain := openPipe(t)
+	defer drain()
+	err := run(t.Context(), []string{"backup", "-salvage", "-"}, out, out)
+	if !strings.Contains(fmt.Sprint(err), "redirect standard error") {
+		t.Errorf("got %v", err)
+	}
+}
