@@ -39,6 +39,51 @@ func TestStreamCost(t *testing.T) {
 	}
 }
 
+// TestStalledStreamLeavesRoomForCopies grows a file step by step until its stream is aborted. Sizes are in MiB.
+func TestStalledStreamLeavesRoomForCopies(t *testing.T) {
+	const reserve, step = 256, 10
+	for name, c := range map[string]struct{ file, inUse, free int64 }{
+		"sized by the guide":      {file: 7500, inUse: 7000, free: 25_000},
+		"less data than at noon":  {file: 7500, inUse: 3000, free: 25_000},
+		"little data, large disk": {file: 100, inUse: 100, free: 100_000},
+		"little data, small disk": {file: 120, inUse: 80, free: 500},
+	} {
+		cost := streamCost{before: c.file, inUse: c.inUse, step: step}
+		disk := DiskSpace{Free: c.free, Reserve: reserve, Headroom: c.free - reserve/4}
+		grow := func(by int64) {
+			cost.pinned += by
+			cost.grown += by
+			disk.Free -= by
+			disk.Headroom -= by
+		}
+		for !cost.isTooHigh(disk) {
+			grow(step)
+		}
+		grow(step) // A flush is in flight.
+		spare := min(c.free-SpaceToReceive(c.file+cost.grown), disk.Headroom-c.inUse)
+		if spare < 0 || spare > reserve/2 {
+			t.Errorf("%s: the abort leaves %d MiB more than a receiver and a compaction need", name, spare)
+		}
+	}
+}
+
+// TestManySmallFlushesNeedLittleHeadroom checks that a stream's margin depends on the largest flush, not on their sum.
+func TestManySmallFlushesNeedLittleHeadroom(t *testing.T) {
+	m := newMachine(t, manualFlush)
+	_, r, err := m.Stream()
+	testutil.OK(t, err)
+	defer r.Close()
+	s := r.(*stream)
+	disk := DiskSpace{Free: 1 << 30, Reserve: 16 * s.pageSize, Headroom: 64 * s.pageSize}
+	for i := 0; s.lastCost.pinned < disk.Headroom; i++ {
+		applyNext(t, m, at(1), addOp(fmt.Sprint("id", i), 1000, "x"))
+		flush(t, m)
+		if aborted := m.AbortSlowReaders(disk); aborted != nil {
+			t.Fatalf("aborted at the cost %+v", s.lastCost)
+		}
+	}
+}
+
 func TestOnlyTheSlowReaderIsAborted(t *testing.T) {
 	const reserve = 256 << 10
 	for name, open := range map[string]func(*Machine) (io.ReadCloser, error){

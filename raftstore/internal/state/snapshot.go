@@ -30,6 +30,10 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	})
 }
 
+// SpaceToReceive returns the free disk space that a node needs to accept a snapshot of size bytes. The snapshot may
+// take 95% of that space.
+func SpaceToReceive(size int64) int64 { return size + size/19 }
+
 // Install replaces the machine's state with a snapshot from another node, by renaming the snapshot's file over the
 // state file. received is the path of that file. If it is not an intact state file, Install returns an error and leaves
 // the state unchanged.
