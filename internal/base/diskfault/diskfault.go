@@ -24,9 +24,10 @@ const (
 
 // These phrases begin a warning in the field DiskTrouble if a disk lacks space or inodes.
 const (
-	OwnDiskFull     = "the disk is nearly full"
-	VotersDisksFull = "the disks of too many voters are nearly full"
-	NoInodes        = "the disk has no free inodes"
+	OwnDiskFull       = "the disk is nearly full"
+	VotersDisksFull   = "the disks of too many voters are nearly full"
+	NoInodes          = "the disk has no free inodes"
+	NoRoomForSnapshot = "the disk has no room for the leader's snapshot"
 )
 
 // separator separates the warnings in the field DiskTrouble.
@@ -45,11 +46,12 @@ const (
 )
 
 var kindByPhrase = map[string]Kind{
-	FilesLost:       Lost,
-	OwnDiskFull:     NearlyFull,
-	VotersDisksFull: NearlyFull,
-	NoInodes:        NearlyFull,
-	aborted:         Aborted,
+	FilesLost:         Lost,
+	OwnDiskFull:       NearlyFull,
+	VotersDisksFull:   NearlyFull,
+	NoInodes:          NearlyFull,
+	NoRoomForSnapshot: NearlyFull,
+	aborted:           Aborted,
 }
 
 // A Fault is one sentence of the field Damage or DiskTrouble.

@@ -133,7 +133,7 @@ func (r *Replica) DiskTrouble() string {
 	if r.outOfInodes.Load() {
 		warnings = append(warnings, inodeWarning)
 	}
-	warnings = append(warnings, r.Health.SpaceWarning(r.Leads(), time.Now()))
+	warnings = append(warnings, r.Health.SpaceWarning(r.Leads(), time.Now()), r.snapshotWarning())
 	return diskfault.Join(append(warnings, r.State.AbortWarnings()...))
 }
 

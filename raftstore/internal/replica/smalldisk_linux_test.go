@@ -200,3 +200,28 @@ func TestLackOfInodesIsNamed(t *testing.T) {
 		testutil.Eventually(t, "the warning ends", func() bool { return n.Status().DiskTrouble == "" })
 	})
 }
+
+// TestFollowerWithoutRoomNamesItsDisk checks the report of a follower that cannot store the leader's snapshot.
+func TestFollowerWithoutRoomNamesItsDisk(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, onSmallDisk(t), func(cfg *raftstore.Config) { cfg.DiskReserve = 512 << 10 })
+		defer c.Stop()
+		leader, follower := c.Leader(), c.Followers()[0]
+		follower.Stop()
+		writeSteadily(t, leader, 400, 100)
+		release := testutil.FillDisk(t, filepath.Dir(follower.Config.Dir), 1<<20)
+		follower.Start()
+		isReported := func() bool {
+			members, err := leader.Members(t.Context())
+			testutil.OK(t, err)
+			return slices.ContainsFunc(members, func(m raftstore.Member) bool {
+				return strings.Contains(diskfault.Find(m.DiskTrouble, diskfault.NoRoomForSnapshot), follower.Config.Dir)
+			})
+		}
+		testutil.Eventually(t, "the leader relays the warning", isReported)
+		release()
+		testutil.Eventually(t, "the follower catches up", func() bool { return follower.Ready() == nil })
+		testutil.Eventually(t, "the warning ends", func() bool { return !isReported() })
+	})
+}

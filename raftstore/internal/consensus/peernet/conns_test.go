@@ -56,7 +56,7 @@ func TestManyConnections(t *testing.T) {
 				testutil.OK(t, err)
 				defer m.Close()
 				l := m.Layer(Peer{"n1/00000001", "node:1"})
-				l.Start(func(id serverid.ID) bool { return id.Name() != "x" }, func() int64 { return 0 })
+				l.Start(func(id serverid.ID) bool { return id.Name() != "x" }, roomFor(0))
 				open := func(from serverid.ID) net.Conn {
 					nc, err := network.Dial(t.Context(), "")
 					testutil.OK(t, err)

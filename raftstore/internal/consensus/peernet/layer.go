@@ -83,15 +83,15 @@ func (l *Layer) admits(ctx context.Context, from Peer) bool {
 
 // An owner holds the callbacks through which a Layer queries its Raft node.
 type owner struct {
-	isMember    func(serverid.ID) bool
-	maxSnapshot func() int64
+	isMember          func(serverid.ID) bool
+	checkSnapshotSize func(size int64) error
 }
 
 // Start installs the Layer's callbacks, and must be called before Accept. isMember reports whether a server is in this
-// node's newest Raft configuration. maxSnapshot returns the size, in bytes, of the largest snapshot to accept. Both may
-// be called concurrently.
-func (l *Layer) Start(isMember func(serverid.ID) bool, maxSnapshot func() int64) {
-	l.owner.Store(&owner{isMember, maxSnapshot})
+// node's newest Raft configuration. checkSnapshotSize returns an error if a snapshot of size bytes must be refused.
+// Both may be called concurrently.
+func (l *Layer) Start(isMember func(serverid.ID) bool, checkSnapshotSize func(size int64) error) {
+	l.owner.Store(&owner{isMember, checkSnapshotSize})
 }
 
 func (l *Layer) isMember(id serverid.ID) bool {
@@ -99,11 +99,11 @@ func (l *Layer) isMember(id serverid.ID) bool {
 	return o != nil && o.isMember(id)
 }
 
-func (l *Layer) maxSnapshot() int64 {
+func (l *Layer) checkSnapshotSize(size int64) error {
 	if o := l.owner.Load(); o != nil {
-		return o.maxSnapshot()
+		return o.checkSnapshotSize(size)
 	}
-	return 0
+	return errors.New("cannot receive a snapshot: Raft has not started yet")
 }
 
 // hand passes the incoming connection c to a caller of Accept, which receives it as asRaft. It returns false if the

@@ -206,7 +206,7 @@ func closedByPeer(err error) bool {
 func (m *Mux) scanned(c *accepted, layer *Layer) net.Conn {
 	return &rpcConn{
 		Conn: &firstByteConn{accepted: c},
-		scan: newScanner(c.from, layer.maxSnapshot),
+		scan: newScanner(c.from, layer.checkSnapshotSize),
 		slots: func() chan struct{} {
 			if layer.isMember(c.from) {
 				return m.slots.members

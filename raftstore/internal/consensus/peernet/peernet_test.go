@@ -52,7 +52,7 @@ func dialPeer(ctx context.Context, network Network, to Peer) (net.Conn, error) {
 // layer returns a started Layer that treats every server as a non-member.
 func layer(m *Mux, self Peer) *Layer {
 	l := m.Layer(self)
-	l.Start(func(serverid.ID) bool { return false }, func() int64 { return 1 << 20 })
+	l.Start(func(serverid.ID) bool { return false }, roomFor(1<<20))
 	return l
 }
 

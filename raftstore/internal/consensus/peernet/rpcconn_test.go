@@ -15,7 +15,7 @@ import (
 // second end, which validates the data as Raft requests.
 func newScannedPipe(turns *largeRPCSlots) (there net.Conn, here *rpcConn) {
 	there, nc := net.Pipe()
-	return there, &rpcConn{Conn: nc, scan: newScanner(scannedID, func() int64 { return 1 << 20 }),
+	return there, &rpcConn{Conn: nc, scan: newScanner(scannedID, roomFor(1<<20)),
 		slots: func() chan struct{} { return turns.members }, refuse: func(error) {}}
 }
 

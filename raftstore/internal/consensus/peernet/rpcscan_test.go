@@ -61,7 +61,7 @@ func requests(t testing.TB) map[string][]byte {
 func TestScanRequests(t *testing.T) {
 	for name, b := range requests(t) {
 		for _, piece := range []int{1, 2, 3, 100, 4096, len(b)} {
-			s := newScanner(scannedID, func() int64 { return 70000 })
+			s := newScanner(scannedID, roomFor(70000))
 			for range 2 {
 				for p := range slices.Chunk(b, piece) {
 					if s.between() && len(p) == 0 {
@@ -76,7 +76,7 @@ func TestScanRequests(t *testing.T) {
 				}
 			}
 		}
-		s := newScanner(scannedID, func() int64 { return 70000 })
+		s := newScanner(scannedID, roomFor(70000))
 		for i, c := range b[:min(len(b)-1, 2000)] {
 			if err := s.scan([]byte{c}); err != nil || s.between() {
 				t.Fatalf("%s: after %d of %d bytes: %v, between %v", name, i+1, len(b), err, s.between())
@@ -112,8 +112,7 @@ func TestScanRefuses(t *testing.T) {
 		{"many values", "more than", append(header(0, 2), append([]byte{0xa1, 'x', 0xdc, 0x40, 0},
 			make([]byte, 1<<15)...)...)},
 		{"depth", "within", append(header(0, 2), 0xa1, 'x', 0x91, 0x91, 0x91, 0x91)},
-		{"a long snapshot", "at most", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xce, 0x7f, 0xff, 0xff, 0xff)},
-		{"a snapshot below nothing", "at most", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xff)},
+		{"a snapshot below nothing", "out of range", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xff)},
 		{"a snapshot of a string", "wrong type", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xa1, 'x')},
 		{"an unused byte", "unknown MessagePack type", append(header(0, 2), 0xa1, 'x', 0xc1)},
 		{"a list for a field's name", "name", append(header(0, 2), 0x92, 'I', 'D')},
@@ -121,20 +120,38 @@ func TestScanRefuses(t *testing.T) {
 		{"an empty field's name", "name", append(header(0, 2), 0xa0)},
 		{"a field's name that is no word", "name", append(header(0, 2), 0xa3, 'I', 'D', 0xff)},
 	} {
-		s := newScanner(scannedID, func() int64 { return 1 << 20 })
+		s := newScanner(scannedID, roomFor(1<<20))
 		err := s.scan(c.bytes)
 		if !errors.Is(err, errRPC) || !strings.Contains(err.Error(), c.why) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 	// Strings that are each within the size limit are rejected when their total exceeds it.
-	s := newScanner(scannedID, func() int64 { return 0 })
+	s := newScanner(scannedID, roomFor(0))
 	err := s.scan(header(0, 15))
 	for i := 0; err == nil && i < 10; i++ {
 		err = s.scan(append([]byte{0xa1, 'x', 0xc6, 0, 0x40, 0, 0}, make([]byte, 4<<20)...))
 	}
 	if !errors.Is(err, errRPC) || s.size > maxRPC {
 		t.Errorf("after %d bytes: %v", s.size, err)
+	}
+}
+
+var errNoRoom = errors.New("no room")
+
+// roomFor returns a function that refuses snapshots of more than limit bytes.
+func roomFor(limit int64) func(size int64) error {
+	return func(size int64) error {
+		if size > limit {
+			return errNoRoom
+		}
+		return nil
+	}
+}
+
+func TestSnapshotWithoutRoomIsNotMalformed(t *testing.T) {
+	if err := newScanner(scannedID, roomFor(1000)).scan(requests(t)["snapshot"]); err != errNoRoom {
+		t.Errorf("got %v, want %v", err, errNoRoom)
 	}
 }
 
@@ -150,7 +167,7 @@ func FuzzRequests(f *testing.F) {
 	f.Add(append(header(rpcRequestVote, 2), "\xa9RPCHeader\x81\xa2ID\xabn2/00000001"...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		const most = 1000
-		s := newScanner(scannedID, func() int64 { return most })
+		s := newScanner(scannedID, roomFor(most))
 		end := 0
 		for end < len(b) && s.scan(b[end:end+1]) == nil {
 			if end++; s.between() || s.inSnapshot() {
