@@ -38,6 +38,10 @@ func convertFlags(set *config.Set, o *options) {
 	set.Choice(&o.to, []string{"bolt", "wal"}, "to", "the kind of log to convert to")
 }
 
+type dataDirOptions struct {
+	data string
+}
+
 // dataDirFlags declares the flags of a command that works on the data directory of a stopped node.
 func dataDirFlags(set *config.Set, o *options) {
 	o.data = config.DataDir()

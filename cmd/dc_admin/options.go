@@ -24,7 +24,10 @@ type options struct {
 	certOptions
 	checkOptions
 	convertOptions
+	dataDirOptions
 	limitOptions
+	listOptions
+	recordsOptions
 	recoverOptions
 	redisOptions
 	ringOptions
@@ -33,11 +36,10 @@ type options struct {
 	watchOptions
 
 	// Several commands have flags of these names. Each command's declaration says what the flag means there.
-	data     string
+	// All commands declare their flags on every run, so a flag with a default other than zero needs a field of its own.
 	db       []int
 	discard  bool
 	force    bool
-	limit    uint64
 	prefix   string
 	raw      bool
 	withData bool

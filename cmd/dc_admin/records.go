@@ -40,14 +40,18 @@ the start of the key.`,
 	}
 }
 
+type recordsOptions struct {
+	maxRecords uint64
+}
+
 func recordsFlags(set *config.Set, o *options) {
 	addOneDatabase(set, o, "0", "the number of the database that holds the records")
 
 	isList := func(operands []string) bool { return len(operands) == 0 }
 	set.Scope(config.Scope{Name: "the list of records", Matches: isList})
-	o.limit = defaultListLimit
+	o.maxRecords = defaultListLimit
 	set.String(&o.prefix, "prefix", "P", "a prefix of a key", "list only keys with this prefix")
-	set.Count(&o.limit, admin.MaxList, "limit", "maximum number of records to list")
+	set.Count(&o.maxRecords, admin.MaxList, "limit", "maximum number of records to list")
 
 	set.Scope(config.Subcommand("records get"))
 	set.Bool(&o.withData, "with-data", "also show the value, which may be secret")
@@ -121,7 +125,7 @@ func elementText(e admin.Element) string {
 }
 
 func (c *call) listRecords(ctx context.Context, db uint8, prefix string) error {
-	found, err := c.node.Records(ctx, db, prefix, int(c.limit))
+	found, err := c.node.Records(ctx, db, prefix, int(c.maxRecords))
 	if err != nil {
 		return err
 	}

@@ -114,10 +114,14 @@ func listCommand() *command {
 // defaultListLimit is the number of sessions or records that are listed without -limit.
 const defaultListLimit = 100
 
+type listOptions struct {
+	maxSessions uint64
+}
+
 func listFlags(set *config.Set, o *options) {
-	o.limit = defaultListLimit
+	o.maxSessions = defaultListLimit
 	set.String(&o.prefix, "prefix", "P", "a prefix of an ID", "list only IDs with this prefix")
-	set.Count(&o.limit, admin.MaxList, "limit", "maximum number of sessions to list")
+	set.Count(&o.maxSessions, admin.MaxList, "limit", "maximum number of sessions to list")
 	set.Bool(&o.raw, "raw", "read the prefix as literal text instead of hex")
 	set.Bool(&o.withData, "with-data", "also show the session data, which is secret")
 }
@@ -186,7 +190,7 @@ func list(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	limit := int(c.limit)
+	limit := int(c.maxSessions)
 	if c.withData {
 		limit = min(limit, admin.MaxListData)
 	}
