@@ -61,7 +61,7 @@ func newOptions() (*options, *config.Set) {
 			"unless this flag is set (default 10s, or 75s for commands that change the cluster)")
 	opts.tls = set.TLS(false)
 	for _, cmd := range commands() {
-		set.Command(cmd.name)
+		set.Command(cmd.name, cmd.ignores...)
 		if cmd.flags != nil {
 			cmd.flags(set, opts)
 		}

@@ -147,3 +147,17 @@ func TestRepeatedDatabasesAddUp(t *testing.T) {
 		t.Errorf("got the databases %v, the warnings %q and %v", opts.databases, warnings, err)
 	}
 }
+
+func TestIgnoredFlagsAreNotOffered(t *testing.T) {
+	for _, cmd := range commands() {
+		help, offered := runHelp(t, "help", cmd.name), offeredFlags(t, cmd.name)
+		for _, name := range []string{"connect", "json", "timeout", "certs"} {
+			want := !slices.Contains(cmd.ignores, name)
+			inHelp := strings.Contains(help, "\n  -"+name+" ")
+			inCompletion := slices.Contains(offered, name)
+			if inHelp != want || inCompletion != want {
+				t.Errorf("%s -%s: in the help: %v, completed: %v, want %v", cmd.name, name, inHelp, inCompletion, want)
+			}
+		}
+	}
+}

@@ -32,9 +32,18 @@ func Subcommand(name string) Scope {
 	return Scope{Name: name, Matches: func(operands []string) bool { return len(operands) > 0 && operands[0] == word }}
 }
 
-// Command adds a command. Flags added afterwards belong to that command.
-func (s *Set) Command(name string) {
-	s.groups = append(s.groups, &group{title: "Flags for " + name, command: name, scope: Scope{Name: name}})
+// Command adds a command. Flags added afterwards belong to that command. ignored names the global flags that have no
+// effect on the command. They are still accepted, but its help and its completion omit them.
+func (s *Set) Command(name string, ignored ...string) {
+	g := &group{title: "Flags for " + name, command: name, scope: Scope{Name: name}, ignored: ignored}
+	s.groups = append(s.groups, g)
+}
+
+// ignores reports whether the named global flag has no effect on command.
+func (s *Set) ignores(command, name string) bool {
+	return slices.ContainsFunc(s.groups, func(g *group) bool {
+		return g.command == command && slices.Contains(g.ignored, name)
+	})
 }
 
 // Scope limits the flags added afterwards to a part of the current command.

@@ -68,7 +68,8 @@ func (s *Set) flagsToOffer(operands []string, hasCommand bool) (flags []*value) 
 			continue
 		}
 		for _, f := range g.flags {
-			if s.flags[f.name] == f {
+			isIgnored := hasCommand && s.ignores(operands[0], f.name)
+			if s.flags[f.name] == f && !isIgnored {
 				flags = append(flags, f)
 			}
 		}

@@ -152,6 +152,7 @@ type group struct {
 	flags   []*value
 	command string // command is the command that owns the flags, or "" if they are global.
 	scope   Scope
+	ignored []string // ignored names the global flags that have no effect on the command.
 }
 
 // New returns an empty Set for the named program. [Set.Usage] prints intro above the flags.

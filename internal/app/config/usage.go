@@ -34,9 +34,12 @@ func (s *Set) Usage(w io.Writer) {
 	Text(w, last+".")
 }
 
-// CommandFlags prints the help for the named global flags, and for all flags of command.
+// CommandFlags prints the help for all flags of command, and for the named global flags unless command ignores them.
 func (s *Set) CommandFlags(w io.Writer, command string, global ...string) {
-	s.printFlags(w, func(g *group, f *value) bool { return g.command == command || slices.Contains(global, f.name) })
+	s.printFlags(w, func(g *group, f *value) bool {
+		usesGlobal := slices.Contains(global, f.name) && !s.ignores(command, f.name)
+		return g.command == command || usesGlobal
+	})
 }
 
 // AppendUsage appends text to the description of the named flag. A program uses it for a flag that it shares with other
