@@ -17,10 +17,12 @@ func compactCommand() *command {
 peak to return that space to the file system. The node copies its state file without the free space
 and trims its Raft log. It keeps serving meanwhile.
 
-The copy needs enough free disk space for the remaining data. It takes a minute or more per million
-sessions, because client requests have priority. Compact one node at a time, and the leader last.
-While a node compacts, no node can join or leave through it. Compaction continues if dc_admin is
-interrupted.
+First check that the free disk space exceeds the reserve (dc_server -disk-reserve) plus 1.5 times
+the live data. With less space, writes can be refused while the copy is made.
+
+Compaction takes one to two times as long as a backup. On a slow disk it pauses for client requests.
+Compact one node at a time, and the leader last. While a node compacts, no node can join or leave
+through it. Compaction continues if dc_admin is interrupted.
 
 A Raft log of kind bolt shrinks only at the node's next restart, and only if more than half of the
 file is free. The output shows how much is free.`,

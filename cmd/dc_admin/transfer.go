@@ -11,9 +11,9 @@ func transferCommand() *command {
 		name:     "transfer",
 		operands: "[NAME]",
 		summary:  "transfer leadership to another node",
-		about: `Transfers leadership to the node NAME, or to the most up-to-date node. A lagging node catches up
-first. Use this command before maintenance on the leader. A dc_server that receives SIGTERM
-transfers leadership automatically.`,
+		about: `Transfers leadership to the node NAME, or to the healthiest voter, and among equals to the most
+up-to-date. A lagging node catches up first. Use this command before maintenance on the leader. A
+dc_server that receives SIGTERM transfers leadership automatically.`,
 		timeout: changeTimeout,
 		run:     transfer,
 	}
