@@ -30,6 +30,8 @@ func TestStreamCost(t *testing.T) {
 		"fragmented free pages":         {streamCost{pinned: 300, reusable: 100, grown: 40, inUse: 500}, 150, true},
 		"no room left for compaction":   {streamCost{pinned: 600, grown: 600, inUse: 500}, 550, true},
 		"a retry that adds less growth": {streamCost{pinned: 700, grown: 100, inUse: 500}, 450, false},
+		"too large for a receiver":      {streamCost{pinned: 300, grown: 300, before: 400, inUse: 200}, 400, true},
+		"little growth on a tight disk": {streamCost{pinned: 120, grown: 120, before: 170, inUse: 90}, 200, false},
 	} {
 		// The state file's unused pages count for half of the reserve, and the Raft log has preallocated an eighth.
 		disk := DiskSpace{Free: c.free, Reserve: reserve, Headroom: c.free + reserve/2 + reserve/8 - reserve}
