@@ -60,7 +60,8 @@ Add -terminating if the node will be stopped in any case, as in a Kubernetes pre
 then tells the other members so until it restarts. Terminating nodes stop in turn, or together if
 all running voters are terminating.
 
-To check a dc_client, pass its -admin address to -connect.`,
+To check a dc_client, pass its -admin address to -connect. That check detects servers that the
+proxy cannot use, and ticket keys that its web servers do not get.`,
 		flags:   checkFlags,
 		timeout: readTimeout,
 		run:     check,

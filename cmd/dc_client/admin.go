@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/admin/web"
 	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/app/httpd"
@@ -29,8 +30,11 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 		metrics.AddCA(reg, source.CA)
 	}
 	if s.tickets != nil {
-		addTicketMetrics(reg, s.tickets)
+		upstream.AddTickets(reg, s.tickets)
 	}
+	reg.MustRegister(metrics.Collector(func(out metrics.Out) {
+		out.Problems(admin.CountProxyProblems(s.diagnose(context.Background()).Problems))
+	}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", s.handleStatus)
 	mux.HandleFunc("GET /v1/overview", s.handleOverview)

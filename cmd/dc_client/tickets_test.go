@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/proxy"
@@ -140,5 +141,31 @@ func TestTicketKeys(t *testing.T) {
 	})
 	if len(said.Servers) != 1 {
 		t.Errorf("status = %+v, want one server", said)
+	}
+}
+
+// TestMissingKeySetIsAProblem checks that "dc_admin check" and the metrics report a mistyped key set, and only that
+// key set.
+func TestMissingKeySetIsAProblem(t *testing.T) {
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	memory := store.NewMemory(0)
+	defer memory.Close()
+	serve(t, dir+"/server", memory)
+	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/proxy", "-admin", "UNIX:"+dir+"/admin",
+		"-tickets", "web=nginx:"+dir+"/good", "-tickets", "wbe=nginx:"+dir+"/bad")
+	testutil.Until(t, func() error {
+		var o struct{ Problems []loadstats.Problem }
+		getJSON(t, dir+"/admin", "/v1/overview", &o)
+		if len(o.Problems) != 1 || !strings.Contains(o.Problems[0].Text, `"wbe"`) {
+			return fmt.Errorf("the problems are %+v, want one that names the key set", o.Problems)
+		}
+		return nil
+	})
+	const want = `distcache_problems{kind="tickets"} 1`
+	if _, page := testutil.Page(t, "unix", dir+"/admin", "/metrics"); !strings.Contains(page, want) {
+		t.Errorf("the metrics lack %s", want)
 	}
 }

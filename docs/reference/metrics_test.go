@@ -28,7 +28,7 @@ type metricSection struct {
 }
 
 var metricSections = []metricSection{
-	{"Health", "build ready not client clock certificate access",
+	{"Health", "build ready not problems client clock certificate access",
 		"The metrics of the certificate appear only if the program has one."},
 	{"Requests and connections", "request requests slowest record connections received sent untaken",
 		"Without the label `protocol`, a metric covers only distcache's own protocol, which proxies use too."},

@@ -75,6 +75,14 @@ func (out Out) Listener(prefix string, s *serve.Stats, labels ...string) {
 		"Bytes of buffered responses that clients have not read yet.", float64(s.Untaken))
 }
 
+// Problems emits the numbers of problems that a process finds in itself. The keys of counts are the kinds of problem.
+func (out Out) Problems(counts map[string]int) {
+	for kind, n := range counts {
+		out.Gauge("problems", "Problems that this process finds in itself. dc_admin check prints them.",
+			float64(n), "kind", kind)
+	}
+}
+
 func desc(name, help string, labels []string) *prometheus.Desc {
 	pairs := prometheus.Labels{}
 	for pair := range slices.Chunk(labels, 2) {

@@ -21,6 +21,7 @@ import (
 	"github.com/distcache/distcache/internal/app/metrics/node"
 	"github.com/distcache/distcache/internal/app/metrics/upstream"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -82,6 +83,9 @@ func proxyRegistry(t *testing.T) *prometheus.Registry {
 	t.Cleanup(func() { p.Close() })
 	reg := metrics.New()
 	upstream.Add(reg, p.Status)
+	target, err := tickets.ParseTarget("web=nginx:/run/nginx.key")
+	testutil.OK(t, err)
+	upstream.AddTickets(reg, tickets.New(tickets.Options{Targets: []tickets.Target{target}}))
 	serve(t, reg, p)
 	return reg
 }

@@ -114,6 +114,13 @@ func (s *Sampler) Stats() loadstats.Figures {
 	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: history}
 }
 
+// Recent returns the field Recent of [Sampler.Stats], without the cost of building the history.
+func (s *Sampler) Recent() loadstats.Recent {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.recent
+}
+
 // ServeHTTP responds with the current load statistics as JSON.
 func (s *Sampler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	httpd.WriteJSON(w, http.StatusOK, s.Stats())

@@ -48,6 +48,17 @@ type Status struct {
 	Problem string    `json:"error,omitempty"` // Problem is why the keys could not be delivered, or empty.
 }
 
+// WhyUndelivered returns why the TLS server does not get the shared keys, or "" if it gets them. It also returns ""
+// while a new Agent keeps the existing key files, which may hold the shared keys.
+func (s Status) WhyUndelivered() string {
+	hasLocalKeys := s.Key != "" && !s.Shared
+	if s.Problem == "" && hasLocalKeys {
+		return fmt.Sprintf("the ticket keys are not shared, because the key set %q is missing or unavailable: "+
+			"compare its name with \"dc_admin tickets\" on a node, and read the proxy's log", s.Set)
+	}
+	return s.Problem
+}
+
 // An Agent delivers session ticket keys to the TLS servers on its machine. Create one with [New], call Prepare and
 // Begin before the servers start, and then call Run.
 type Agent struct {

@@ -201,10 +201,16 @@ func TestNewAgentKeepsFiles(t *testing.T) {
 	if !bytes.Equal(a.read(t, "key"), before) {
 		t.Error("the key file was replaced during the grace period")
 	}
+	if status, _ := again.Status(); status[0].WhyUndelivered() != "" {
+		t.Errorf("got a problem during the grace period: %s", status[0].WhyUndelivered())
+	}
 	now = now.Add(startupGracePeriod)
 	again.step(t.Context())
 	if bytes.Equal(a.read(t, "key"), before) {
 		t.Error("a key of unknown age was kept after the grace period")
+	}
+	if status, _ := again.Status(); status[0].WhyUndelivered() == "" {
+		t.Error("the local keys are not reported after the grace period")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/raftstore"
@@ -31,6 +32,7 @@ func Add(reg prometheus.Registerer, source Source) {
 	reg.MustRegister(metrics.Collector(func(out metrics.Out) {
 		s := source.Status()
 		status(out, s)
+		out.Problems(admin.CountNodeProblems(s))
 		databases(out, s.Databases.List())
 		counts(out, source.Metrics())
 	}))
@@ -45,19 +47,19 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Bool("raft_voter", "1 if this node is a voting member.", s.Voter)
 	out.Gauge("raft_term", "Current Raft term.", float64(s.Term))
 	out.Gauge("raft_last_index", "Index of the last entry in this node's Raft log.", float64(s.LastIndex))
-	out.Gauge("raft_commit_index", "Index of the last Raft log entry that this node knows to be committed.",
+	out.Gauge("raft_commit_index", "Index of the last Raft log entry known to be committed.",
 		float64(s.Commit))
 	out.Gauge("raft_applied_index",
 		"Index of the last Raft log entry applied on this node.", float64(s.Applied))
 	out.Gauge("raft_flushed_index",
 		"Index of the last Raft log entry flushed to this node's state file.", float64(s.Flushed))
 	out.Gauge("raft_lag_entries",
-		"Raft log entries that the leader had applied when last queried, but this node has not yet applied.",
+		"Raft log entries that the leader had applied when last queried, but this node has not.",
 		float64(s.Lag))
 	out.Gauge("raft_level", "Data format level that the cluster currently writes.", float64(s.Level))
 	out.Gauge("raft_reads_level", "Highest data format level that this node can read.", float64(s.ReadsLevel))
 	out.Bool("raft_level_held",
-		"1 if a member's version prevents the cluster from moving to a newer data format level.",
+		"1 if a member's version blocks a newer data format level.",
 		s.LevelHeldSince != nil)
 	out.Bool("raft_diverged", "1 if this node has detected that members hold different data.",
 		s.Divergence != "")
@@ -73,11 +75,11 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("log_file_bytes", "Size of the Raft log on disk.", float64(s.LogSize))
 	out.Gauge("state_file_bytes", "Size of the state file.", float64(s.StateSize))
 	out.Gauge("disk_free_bytes", "Free space on the data directory's disk.", float64(s.DiskFree))
-	out.Gauge("disk_reserve_bytes", "Disk space that the node keeps free as a reserve.", float64(s.DiskReserve))
+	out.Gauge("disk_reserve_bytes", "Disk space that the node keeps free.", float64(s.DiskReserve))
 	out.Gauge("disk_bytes_limit", "Size of the data at which this leader evicts because the disks have no more room, "+
 		"or 0.", float64(s.DiskLimit))
-	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, if its disk has no free "+
-		"inodes, or if it is the leader and rejects new sessions because other voters are low on disk space.",
+	out.Bool("disk_nearly_full", "1 if this node lacks its disk reserve, inodes or room for a snapshot, "+
+		"or is the leader and refuses new data because other voters lack space.",
 		faults.Has(diskfault.NearlyFull))
 	out.Bool("disk_slow", "1 if Raft log writes take longer than -slow-disk.", s.DiskSlow != "")
 	out.Gauge("undecryptable_items", "Stored sessions, records and pages that are encrypted with a key ring that "+
@@ -106,7 +108,7 @@ func counts(out metrics.Out, m raftstore.Metrics) {
 		out.Bool("not_ready", "1 for the reason why this node is not ready, 0 for the other reasons.",
 			reason == m.NotReady, "reason", reason)
 	}
-	const members = "Number of cluster members known to this node, by kind."
+	const members = "Cluster members known to this node, by kind."
 	out.Gauge("raft_members", members, float64(m.Voters), "kind", "voter")
 	out.Gauge("raft_members", members, float64(m.Nonvoters), "kind", "nonvoter")
 	out.Counter("raft_elections_total", "Elections started by this node.", float64(m.Elections))

@@ -1,4 +1,5 @@
-// Package upstream exports a proxy's Prometheus metrics about the servers that it forwards requests to.
+// Package upstream exports a proxy's Prometheus metrics about the servers that it forwards requests to, and about the
+// TLS ticket keys that it fetches from them.
 package upstream
 
 import (
