@@ -63,6 +63,7 @@ tests:
       - {series: 'distcache_raft_voter{job="distcache", instance="n2"}', values: '1x60 stale'}
       - {series: 'distcache_raft_voter{job="distcache", instance="n3"}', values: '1x40 stale'}
       - {series: 'distcache_raft_voter{job="distcache", instance="n4"}', values: '1x20 stale'}
+      - {series: 'distcache_raft_has_leader{job="distcache", instance="n1"}', values: '1x40 0x19 stale'}
       - {series: 'distcache_raft_members{job="distcache", instance="n1", kind="voter"}', values: '5x60 stale'}
       - {series: 'distcache_raft_members{job="distcache", instance="n2", kind="voter"}', values: '5x60 stale'}
     alert_rule_test:
@@ -72,7 +73,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache, instance: n5}
             exp_annotations:
               summary: "n5 of distcache is down"
-              description: "The process is not running, or its -admin address is unreachable. A cluster keeps serving while a quorum is up. A web server whose proxy is down falls back to full TLS handshakes."
+              description: "The process is not running, or its -admin address is unreachable. A cluster keeps serving while a quorum is up. While a proxy is down, its web server's pages that need a login fail, and TLS sessions are not resumed."
       - {eval_time: 4m, alertname: DistcacheOneFailureFromStopping}
       - eval_time: 9m
         alertname: DistcacheOneFailureFromStopping
@@ -80,7 +81,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache}
             exp_annotations:
               summary: "distcache has 3 voters left, and needs all of them"
-              description: "One more failure will stop the cluster. Restart the missing nodes, or replace them: see dc_admin members and dc_admin remove."
+              description: "One more failure will stop the cluster, so do not restart a running node. Run dc_admin check to see which nodes are missing, and start or replace them. Removing a node from a cluster of three does not help."
       - {eval_time: 9m, alertname: DistcacheMajorityDown}
       - {eval_time: 14m, alertname: DistcacheOneFailureFromStopping}
       - eval_time: 14m
@@ -89,7 +90,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache}
             exp_annotations:
               summary: "distcache has 2 voters left and has lost its quorum"
-              description: "All requests fail with DISCONNECTED. Start the nodes that are down. The cluster recovers automatically once a majority is up."
+              description: "All requests fail, and so do the pages that need a login. Start the nodes that are down, with their data directories. The cluster recovers automatically once a majority is up."
       - {eval_time: 14m, alertname: DistcacheAllDown}
       - eval_time: 18m
         alertname: DistcacheAllDown
@@ -97,7 +98,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache}
             exp_annotations:
               summary: "All of distcache is down"
-              description: "No TLS session can be resumed. If the processes are running, check the network between them and Prometheus."
+              description: "Logins, caches, queues and stored TLS sessions are unavailable. If the processes are running, check the network between them and Prometheus."
       - {eval_time: 18m, alertname: DistcacheNotScraped}
 
   - name: a single node, and no proxies
@@ -137,7 +138,7 @@ tests:
           - exp_labels: {severity: warning, instance: many}
             exp_annotations:
               summary: "many has records at 90% of its limit"
-              description: &full "At the limit, the largest database loses keys, such as logins. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
+              description: &full "At the limit, the largest database loses keys, such as logins. Raise -sessions or -max-bytes on every node, the leader last. If a cache has a database without logins, you can instead limit that database with dc_admin limit."
           - exp_labels: {severity: warning, instance: large}
             exp_annotations:
               summary: "large has records at 85% of its limit"
@@ -159,7 +160,7 @@ tests:
           - exp_labels: {severity: warning, instance: n1, db: "2"}
             exp_annotations:
               summary: "Database 2 on n1 is at 90% of its limit"
-              description: "At the limit, writes that grow a kept database fail with OOM. Drain it, or raise the limit with dc_admin limit. Together, kept databases may use 80% of -sessions and -max-bytes."
+              description: "At the limit, writes that grow a kept database, such as new jobs or logins, fail with OOM. Raise the limit with dc_admin limit, or let a queue's workers catch up. Together, kept databases may use 80% of -sessions and -max-bytes."
 
   - name: failing memcached requests and an expiring certificate
     interval: 15s
@@ -181,7 +182,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache, instance: n1, protocol: memcached}
             exp_annotations:
               summary: "10% of the requests to n1 fail"
-              description: "Clients receive DISCONNECTED, or an error in the Redis and memcached protocols. TLS handshakes still succeed, but without resumption."
+              description: "Pages that need a login fail, and TLS sessions are not resumed. Clients receive DISCONNECTED, or an error in the Redis and memcached protocols. Run dc_admin check on a node for the cause."
       - {eval_time: 10m, alertname: DistcacheSlow}
       - eval_time: 70m
         alertname: DistcacheCertificateExpires
@@ -189,7 +190,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache, instance: n1}
             exp_annotations:
               summary: "The certificate of n1 is valid for 13.5 more days"
-              description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed."
+              description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed. If the alert stays, the log says why the new files were refused."
       - eval_time: 70m
         alertname: DistcacheCAExpires
         exp_alerts:
@@ -219,7 +220,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache-proxies, instance: w1, server: n3}
             exp_annotations:
               summary: "n3 is not in the cluster that w1 uses"
-              description: "The proxy sends it no requests, but other clients may. Correct the proxy's -server list, or make the server join the cluster. dc_admin status shows the cluster IDs."
+              description: "The proxy sends it no requests, but other clients may. First decide which cluster has the right data: dc_admin status shows the cluster IDs, and recovery.md has the steps. Until then, do not restart the proxy, which could move it to an outdated cluster, and do not make a server join, which discards its data."
       - {eval_time: 3m, alertname: DistcacheNotReady}
       - eval_time: 10m
         alertname: DistcacheNotReady
@@ -262,7 +263,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache}
             exp_annotations:
               summary: "The disks of distcache hold only 1GiB of data"
-              description: "Further writes evict keys. Enlarge the disks, or give the cache a lower limit with dc_admin limit."
+              description: "Further writes evict keys, such as logins. Enlarge the disks. If a cache has a database without logins, you can instead limit that database with dc_admin limit."
 
   - name: TLS sessions are evicted for a while
     interval: 15s
@@ -279,3 +280,38 @@ tests:
               summary: "distcache has a warning about its clients: session-eviction"
               description: "Run dc_admin check for the cause, the affected clients and the remedy."
       - {eval_time: 7m, alertname: DistcacheClientsAffected}
+
+  - name: a member has left the targets of cluster a, is down in cluster b, and is joining cluster c
+    interval: 1m
+    input_series:
+      - {series: 'distcache_raft_voter{job="a", instance="n1"}', values: '1x15'}
+      - {series: 'distcache_raft_members{job="a", instance="n1", kind="voter"}', values: '2x15'}
+      - {series: 'distcache_raft_voter{job="b", instance="n1"}', values: '1x15'}
+      - {series: 'distcache_raft_members{job="b", instance="n1", kind="voter"}', values: '2x15'}
+      - {series: 'up{job="b", instance="n2"}', values: '0x15'}
+      - {series: 'distcache_raft_voter{job="c", instance="n1"}', values: '1x15'}
+      - {series: 'distcache_raft_members{job="c", instance="n1", kind="voter"}', values: '1x15'}
+      - {series: 'distcache_raft_members{job="c", instance="n1", kind="nonvoter"}', values: '1x15'}
+      - {series: 'distcache_raft_role{job="c", instance="n2", role="joining"}', values: '1x15'}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (job) (ALERTS{alertname="DistcacheMemberMissing", alertstate="firing"})
+        exp_samples: [{labels: '{job="a"}', value: 1}]
+
+  - name: three proxies cannot deliver ticket keys, one lacks them briefly, and the access rules refuse another
+    interval: 1m
+    input_series:
+      - {series: 'distcache_tickets_failed{instance="w1", set="web"}', values: '1x15'}
+      - {series: 'distcache_tickets_command_failed{instance="w2"}', values: '1x15'}
+      - {series: 'distcache_tickets_shared{instance="w3", set="wbe"}', values: '0x15'}
+      - {series: 'distcache_problems{instance="w3", kind="tickets"}', values: '1x15'}
+      - {series: 'distcache_tickets_shared{instance="w4", set="web"}', values: '1x9 0x5'}
+      - {series: 'distcache_problems{instance="w5", kind="access"}', values: '1x15'}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!=""})
+        exp_samples:
+          - {labels: '{alertname="DistcacheTicketKeysNotDelivered", instance="w1"}', value: 1}
+          - {labels: '{alertname="DistcacheTicketKeysNotDelivered", instance="w2"}', value: 1}
+          - {labels: '{alertname="DistcacheTicketKeysNotDelivered", instance="w3"}', value: 1}
+          - {labels: '{alertname="DistcacheProblem", instance="w5"}', value: 1}

@@ -58,7 +58,8 @@ type kind struct {
 	failsCheck bool
 }
 
-// kinds lists all kinds of problem, the most urgent first.
+// kinds lists all kinds of problem, the most urgent first. Tests check that docs/man/dc_admin.1 lists each kind, and
+// that each has a rule in docs/alerts.yml or an exception in docs/monitoring.md.
 var kinds = []kind{
 	// Outages, and failed members.
 	{name: CheckError, failsCheck: true},
