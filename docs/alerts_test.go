@@ -10,6 +10,7 @@ import (
 )
 
 func TestAlertsFire(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
 		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
