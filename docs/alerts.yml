@@ -133,7 +133,10 @@ groups:
           summary: "{{ $labels.instance }} is {{ $labels.role }}"
           description: "Run dc_admin status on that node to see why."
       - alert: DistcacheLeaderUnsteady
-        expr: increase(distcache_raft_leader_changes_total[15m]) > 4
+        # A rolling restart can change the leader once per node, so each node whose counters were reset adds one to the limit.
+        expr: |
+          increase(distcache_raft_leader_changes_total[15m])
+            > on (job) group_left () 4 + sum by (job) (resets(distcache_log_written_bytes_total[15m]) > bool 0)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has seen {{ $value | humanize }} leaders in 15 minutes"

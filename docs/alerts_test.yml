@@ -315,3 +315,21 @@ tests:
           - {labels: '{alertname="DistcacheTicketKeysNotDelivered", instance="w2"}', value: 1}
           - {labels: '{alertname="DistcacheTicketKeysNotDelivered", instance="w3"}', value: 1}
           - {labels: '{alertname="DistcacheProblem", instance="w5"}', value: 1}
+
+  - name: the leader changes often in a rolling restart, because one node keeps crashing, or without a restart
+    interval: 1m
+    input_series:
+      - {series: 'distcache_raft_leader_changes_total{job="rolling", instance="n1"}', values: '9 1+1x4 5'}
+      - {series: 'distcache_log_written_bytes_total{job="rolling", instance="n1"}', values: '9 1x5'}
+      - {series: 'distcache_log_written_bytes_total{job="rolling", instance="n2"}', values: '9x1 1x4'}
+      - {series: 'distcache_log_written_bytes_total{job="rolling", instance="n3"}', values: '9x2 1x3'}
+      - {series: 'distcache_log_written_bytes_total{job="rolling", instance="n4"}', values: '9x3 1x2'}
+      - {series: 'distcache_log_written_bytes_total{job="rolling", instance="n5"}', values: '9x4 1x1'}
+      - {series: 'distcache_raft_leader_changes_total{job="crashing", instance="n1"}', values: '9+1x6'}
+      - {series: 'distcache_log_written_bytes_total{job="crashing", instance="n2"}', values: '9-1x6'}
+      - {series: 'distcache_raft_leader_changes_total{job="unsteady", instance="n1"}', values: '9+1x5 14'}
+      - {series: 'distcache_log_written_bytes_total{job="unsteady", instance="n1"}', values: '9+1x6'}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (job) (ALERTS{alertname="DistcacheLeaderUnsteady", instance="n1"})
+        exp_samples: [{labels: '{job="crashing"}', value: 1}, {labels: '{job="unsteady"}', value: 1}]
