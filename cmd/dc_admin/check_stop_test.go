@@ -19,12 +19,18 @@ var neededByProxy = &raftstore.Recent{Warnings: map[string][]string{symptom.Kind
 
 // membersIn returns the members n1, n2 and so on, with one member per word of states. A digit stands for a ready voter
 // that has been terminating since that second. A suffix adds a fault: "-lost" for lost files, "-expired" for an expired
-// certificate, and "-needed" for a proxy that can use no other node.
+// certificate, and "-needed" for a proxy that can use no other node. The suffix "-new" marks a node that has just
+// started, and "-leader" marks the leader.
 func membersIn(states string) (members []raftstore.Member) {
 	for i, state := range strings.Fields(states) {
 		m := raftstore.Member{Name: "n" + string(rune('1'+i)), Voter: true, Role: raftstore.RoleFollower}
 		state, fault, _ := strings.Cut(state, "-")
+		m.Uptime = 3600
 		switch fault {
+		case "new":
+			m.Uptime = 1
+		case "leader":
+			m.Role = raftstore.RoleLeader
 		case "lost":
 			m.Damage = diskfault.FilesLost
 		case "expired":
@@ -40,6 +46,8 @@ func membersIn(states string) (members []raftstore.Member) {
 			m.Role = raftstore.Role(state)
 		case "unready":
 			m.Reason = "catching up"
+		case "cutoff":
+			m.Reason = "the leader " + cutOffSuffix
 		case "keyless":
 			m.Reason, m.Undecryptable = "cannot decrypt the access rules", 1
 		case "lagging":
@@ -61,6 +69,7 @@ func TestJudgeStop(t *testing.T) {
 		"ready":                         wait,
 		"ready ready":                   wait,
 		"ready ready ready":             stop,
+		"ready ready-new ready":         stop,
 		"unready ready ready":           stop,
 		"ready ready down":              wait,
 		"ready ready unready":           wait,
@@ -154,6 +163,8 @@ func (n storeNode) Leave(ctx context.Context) error { return n.Store.Leave(ctx, 
 
 func TestCheckCanStopWaitsForADownNode(t *testing.T) {
 	testutil.Large(t)
+	defer func(d time.Duration) { dnsCacheTime = d }(dnsCacheTime)
+	dnsCacheTime = 0
 	c := testcluster.Start(t, 3)
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
 	n3.Stop()
