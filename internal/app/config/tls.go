@@ -128,12 +128,16 @@ func (t *TLS) Reload(log *slog.Logger) {
 	}
 }
 
+// PlainWarning states the risks of an address without TLS. It does not say whether clients are restricted, because
+// Redis users and the cluster's access rules can change at any time, and a proxy's servers have their own settings.
+const PlainWarning = "traffic on this address is unencrypted, so it can be read and changed in transit; unless a " +
+	"Redis password or access rules protect the address, any client can also read and change sessions"
+
 // WarnPlain logs a warning for each address that is plaintext TCP and not on the loopback interface.
 func WarnPlain(log *slog.Logger, flag string, addresses []wire.Address) {
 	for _, a := range addresses {
 		if a.Network() == "tcp" && !a.Secure() && !a.Loopback() {
-			log.Warn("traffic on this address is unencrypted, and anyone who can reach it can read and change "+
-				"sessions; use TLS:HOST:PORT with -certs", "flag", flag, "address", a.String())
+			log.Warn(PlainWarning+"; use TLS:HOST:PORT with -certs", "flag", flag, "address", a.String())
 		}
 	}
 }

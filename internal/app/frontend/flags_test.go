@@ -93,6 +93,22 @@ func TestPasswordFile(t *testing.T) {
 	}
 }
 
+// TestPlainWarning checks that no warning calls an address open to all clients, which a password or an access rule
+// would make untrue.
+func TestPlainWarning(t *testing.T) {
+	for args, want := range map[string]int{
+		"-redis IP:1": 1, "-memcached IP:1": 1, "-sessiond UDP:1": 1, "-redis IP:127.0.0.1:1": 0, "-redis UNIX:/r": 0,
+	} {
+		o, tls, err := parseFlags(strings.Fields(args)...)
+		testutil.OK(t, err)
+		var log strings.Builder
+		testutil.OK(t, o.LoadCredentials(tls, 0, slog.New(slog.NewTextHandler(&log, nil))))
+		if got := strings.Count(log.String(), "unless a Redis password or access rules protect"); got != want {
+			t.Errorf("%s: got %d warnings, want %d:\n%s", args, got, want, &log)
+		}
+	}
+}
+
 // TestPasswordGivenAsFileName checks that a password passed by mistake as -redis-password-file does not appear in the
 // error message.
 func TestPasswordGivenAsFileName(t *testing.T) {
