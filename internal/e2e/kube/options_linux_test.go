@@ -32,10 +32,33 @@ func options(c *cluster) {
 	c.run(`helm upgrade distcache ./chart ` + baseValues + `,tls.caSecret=own-ca,seal.secret=distcache-seal \
 		--set backup.enabled=true`)
 	c.settle(3)
+	restoreLiveSite(c, l)
+}
+
+// restoreLiveSite deletes the records of backedUp, and follows the guide to restore them while visitors keep writing.
+func restoreLiveSite(c *cluster, backedUp *ledger) {
+	expectSuspended := func(want string) {
+		c.t.Helper()
+		if got := c.run("kubectl get cronjob distcache-backup -o jsonpath={.spec.suspend}"); got != want {
+			c.t.Errorf("the CronJob has suspend=%s, want %s", got, want)
+		}
+	}
 	c.run("kubectl exec distcache-0 -- dc_admin flush records -yes")
+	visitors := c.newLedger()
+	visitors.attempts = backedUp.attempts // The visitors must not write the lost keys again.
+	visitors.start()
+
+	c.follow(c.guide("containers.md", `"suspend": true`))
+	c.mustFail("kubectl get job backup", "not found")
+	c.upgrade("") // An upgrade during the repair must not resume the backups.
+	expectSuspended("true")
+
 	c.follow(c.guide("containers.md", "--from=cronjob"))
-	c.run("kubectl wait --for=condition=Complete --timeout=5m job/restore")
-	l.verify()
+	visitors.waitForWrites()
+	backedUp.verify()
+
+	c.follow(c.guide("containers.md", `"suspend": false`))
+	expectSuspended("false")
 }
 
 // subchart installs and upgrades a parent chart with --wait and backups. The parent has the chart under two aliases.
