@@ -190,7 +190,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full"
-          description: "While the leader or a majority is low on disk space, writes that add data, such as new logins, are refused. A follower without room for a snapshot cannot catch up. dc_admin status says what is lacking, which may be inodes. Delete unrelated files or enlarge the disk, and the node recovers automatically. Do not run dc_admin compact, which needs free space."
+          description: "While the leader or a majority is low on disk space, writes that add data, such as new logins, are refused. A follower without room for a snapshot cannot catch up. dc_admin status says what is lacking, which may be inodes. Delete unrelated files or enlarge the disk, and the node recovers automatically. Do not run dc_admin compact on this node, because that needs free space."
       - alert: DistcacheDiskFillsUp
         expr: distcache_disk_free_bytes < 2 * distcache_disk_reserve_bytes
         for: 5m

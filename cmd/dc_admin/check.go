@@ -58,7 +58,8 @@ and it waits while a proxy can use only this node.
 
 Add -terminating if the node will be stopped in any case, as in a Kubernetes preStop hook. The node
 then tells the other members so until it restarts. Terminating nodes stop in turn, or together if
-all running voters are terminating.
+all running voters are terminating. The check also waits up to 35 seconds for voters that have just
+started.
 
 To check a dc_client, pass its -admin address to -connect. That check detects servers that the
 proxy cannot use, and ticket keys that its web servers do not get.`,
