@@ -57,22 +57,19 @@ func (p *Proxy) reportLastServer(now time.Time) {
 	}
 }
 
-// isOnLastServer reports whether the proxy can use only one of several listed nodes. A list of one address does not
-// count, because the address may be a load balancer's. The caller must hold p.mu.
+// isOnLastServer reports whether the proxy can use only one of several nodes. These include a node that was taken off
+// the list, but is still in use. A single address does not count, because it may be a load balancer's. The caller must
+// hold p.mu.
 func (p *Proxy) isOnLastServer(now time.Time) bool {
-	listed, usable := 0, 0
+	usable := 0
 	for _, u := range p.upstreams {
-		if u.removed {
-			continue
-		}
-		listed++
 		// A node accepts connections for a moment after it has announced that it leaves.
 		isLeaving := u.stopping && now.Sub(u.since) < p.cfg.Timeout
 		if u.state == Ready && !isLeaving {
 			usable++
 		}
 	}
-	return p.home.group != independent && listed > 1 && usable == 1
+	return p.home.group != independent && len(p.upstreams) > 1 && usable == 1
 }
 
 // sendReport sends the proxy's report to the server, if the report has changed. Like requestLeaderHint, it must be

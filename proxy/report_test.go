@@ -8,7 +8,9 @@ import (
 
 	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/wire"
 )
 
 // openReporting opens a proxy that sends reports. The returned function checks, without letting any time pass, whether
@@ -54,6 +56,27 @@ func TestLastServerIsReported(t *testing.T) {
 	withClusters(t, "a foreign server", []clusterid.Info{ours, ours, theirs}, func(w *testEnv) {
 		wantLast := w.openReporting()
 		w.servers[1].stop()
+		wantLast(true)
+	})
+	withClusters(t, "a node has no leader", three, func(w *testEnv) {
+		wantLast := w.openReporting()
+		w.servers[1].stop()
+		w.servers[2].stop()
+		w.servers[2].set(func(wire.Op, []byte) action { return refuse })
+		w.servers[2].start()
+		time.Sleep(time.Minute)
+		if got := w.Status().Servers[2].State; got != proxy.Waiting {
+			w.t.Fatalf("the node is %v, want %v", got, proxy.Waiting)
+		}
+		wantLast(true)
+	})
+	withClusters(t, "the server in use is taken off the list", three, func(w *testEnv) {
+		wantLast := w.openReporting()
+		w.servers[1].stop()
+		w.servers[2].stop()
+		wantLast(true)
+		testutil.OK(w.t, w.SetServers([]proxy.Server{w.servers[1].server(), w.servers[2].server()}))
+		time.Sleep(time.Minute)
 		wantLast(true)
 	})
 	withClusters(t, "one address", three[:1], func(w *testEnv) {
