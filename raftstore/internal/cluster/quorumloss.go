@@ -4,9 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
-	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // replacedWaitFactor sets how long a node must be without a leader before it believes that an operator has recovered
@@ -34,7 +32,7 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 	}
 	all = d.Others.WithReplacements(d.Context, all)
 	for _, m := range all {
-		if !replaced(d.ID, all, m.Replacement) {
+		if !replaced(all, m.Replacement) {
 			continue
 		}
 		if d.hasLeader() {
@@ -53,20 +51,26 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 }
 
 // replaced reports whether an operator has rebuilt the cluster, after a loss of quorum, without this node. The
-// parameter self is this node's ID. The last argument is the status of the node that claims so. The claim counts only
-// if that node has the name of a member.
+// parameter by is the status of the node that claims so. The claim counts only if that node has the name of a member,
+// but is no member itself. It may list any member as excluded, because a survivor does not list a node that had been
+// removed before the recovery.
 //
 // Even if the result is true, the caller must not stop this node while it has a leader or is electing one. Its cluster
 // then still works and has all acknowledged writes, so the recovery was a mistake or the claim is false.
-func replaced(self serverid.ID, all probe.Results, by *probe.Hello) bool {
-	return by != nil && slices.Contains(by.Replaced, self) &&
-		slices.ContainsFunc(all, func(m probe.Result) bool { return m.ID.Name() == by.Name() })
+func replaced(all probe.Results, by *probe.Hello) bool {
+	if by == nil {
+		return false
+	}
+	isSurvivor := func(m probe.Result) bool { return m.ID.Name() == by.Name() && m.ID != by.ID }
+	isExcluded := func(m probe.Result) bool { return slices.Contains(by.Replaced, m.ID) }
+	return slices.ContainsFunc(all, isSurvivor) && slices.ContainsFunc(all, isExcluded)
 }
 
 func (d *quorumLossDetector) logTwoClusters(other string) {
 	if !d.twoClusters {
 		d.twoClusters = true
-		d.Logger.Error("there are two clusters: one was recovered from a member's data while the original kept "+
-			"running; stop one of the two, and empty its directories"+errs.QuorumFirst, "recovered from", other)
+		d.Logger.Error("there are two clusters: this node is in the original, and the other was recovered from a "+
+			"member's data; restart no proxy yet; keep the cluster that clients have used since the recovery, and "+
+			"stop and empty all nodes of the other", "recovered from", other)
 	}
 }

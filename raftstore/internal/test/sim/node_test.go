@@ -205,6 +205,10 @@ func (n *simNode) start() error {
 	p.stopServing = func() {}
 	if !n.s.noClients && (n.outsider == "" || n.outsider == simForeignMachine) {
 		p.stopServing = n.s.serveClients(p.port, st)
+		n.s.background.Go(func() { // Like dc_server, close the listeners if the store stops by itself.
+			<-st.Done()
+			p.stopServing()
+		})
 	}
 	n.mu.Lock()
 	n.run = p

@@ -330,9 +330,6 @@ func (s *sim) run() {
 		return
 	}
 	recovered := s.settle("after the faults")
-	if s.hasFault("recover") {
-		s.stopRemovedNodes()
-	}
 	finishFeed(recovered)
 	finishRedis(recovered)
 	if recovered {
