@@ -25,8 +25,12 @@ import (
 // may repeat Join, and may call it on all nodes at once. A node that is given only its own address succeeds if another
 // node joins it within a few seconds.
 //
-// Otherwise Join refuses if other nodes have joined this node or are about to. While this node joins a cluster, no
-// other node can join this node.
+// Among the nodes at addresses, Join prefers a cluster of several nodes, and then a node with data. It fails if it
+// finds a second cluster there after joining. If addresses include this node, Join discards data only in favor of a
+// cluster of several nodes that has data too.
+//
+// Join refuses if other nodes have joined this node or are about to. While this node joins a cluster, no other node
+// can join this node.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
 	// The node has lost its data directory, and is already rejoining its cluster by itself. A script may still call
 	// Join.
@@ -40,7 +44,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 		checkData = func(*node) error { return nil }
 	}
 	if s.mux == nil || cluster.CheckJoinAddresses(addresses) != nil {
-		return s.join(ctx, addresses, checkData) // There is nothing to probe, and join says why it refuses.
+		return s.join(ctx, addresses, addresses, checkData) // There is nothing to probe, and join says why it refuses.
 	}
 	timing := s.cfg.timing.cluster
 	began := time.Now()
@@ -51,18 +55,19 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 			return s.awaitMembership(ctx)
 		}
 		err := checkJoinTarget(n, target, addresses)
-		// If all nodes were given the same list, let the empty nodes join this node before it discards any data.
-		keepsData := !discard || time.Since(began) < timing.DryRun
-		if err == nil && target.HasSelf && keepsData {
-			err = n.checkEmpty()
+		if err == nil && target.HasSelf {
+			err = cmp.Or(checkData(n), checkListedData(n, target))
 		}
 		if err == nil {
-			err = s.join(ctx, addresses, checkData)
+			err = s.join(ctx, addresses, target.Chosen, checkData)
+		}
+		if err == nil {
+			return s.checkOneCluster(ctx, addresses)
 		}
 		// A refusal need not last if the other nodes were given the same addresses, if a load balancer has chosen this
 		// node, or if an earlier call is still at work.
 		isJoining := s.maintenanceTask() == taskJoin || !s.node.Load().HasJoined()
-		mayChange := errors.Is(err, ErrRefused) && (target.HasSelf || isJoining)
+		mayChange := errors.Is(err, ErrRefused) && (target.HasSelf || target.IsForming || isJoining)
 		if !mayChange || time.Since(began) > timing.Agreement+timing.DryRun {
 			return err
 		}
@@ -86,8 +91,34 @@ func checkJoinTarget(n *node, target cluster.JoinTarget, addresses []string) err
 		return n.member.CheckStandalone()
 	case target.HasSelf && !target.HasOthers:
 		return refuse("cannot join: only this node itself responds at %s; give the peer address of another node", list)
+	case target.Bypassed != "":
+		return refuse("cannot join: node %s has data, but other listed nodes are in an empty cluster; "+chooseData,
+			target.Bypassed)
 	}
 	return nil
+}
+
+// chooseData is the advice for a list of addresses that leaves open whose data the cluster should have.
+const chooseData = "give only the address of the node whose data you want to keep"
+
+// checkListedData returns an error if n, which is itself among the addresses to join, must keep its data even though
+// the caller allows discarding them. The same command runs on the other nodes, which expect to receive these data.
+func checkListedData(n *node, target cluster.JoinTarget) error {
+	if n.State.Len() == 0 || target.IsClusterWithData {
+		return nil
+	}
+	return refuse("cannot join: this node is in the list itself and has %s; let the other nodes join it first, or "+
+		chooseData, n.describeContents())
+}
+
+// checkOneCluster returns an error if addresses lead to a cluster besides the cluster that this node has joined.
+func (s *Store) checkOneCluster(ctx context.Context, addresses []string) error {
+	m := s.node.Load().member
+	if foreign := m.ExamineJoinTarget(ctx, addresses).Foreign; foreign != "" {
+		return fmt.Errorf("this node is now in the cluster of %s, but the listed node %s is in another cluster; "+
+			"correct the list, or empty the nodes of one cluster and let them join the other", m.Names(), foreign)
+	}
+	return ctx.Err()
 }
 
 // checkEmpty returns an error if n has data that a join would discard.
@@ -98,8 +129,9 @@ func (n *node) checkEmpty() error {
 	return nil
 }
 
-// join makes one attempt to join. It calls checkData before it discards the node's data, and stops if that fails.
-func (s *Store) join(ctx context.Context, addresses []string, checkData func(*node) error) error {
+// join makes one attempt to join through addresses. Before it discards the node's data, it asks the nodes at chosen
+// whether they would admit this node, and calls checkData. It stops if either fails.
+func (s *Store) join(ctx context.Context, addresses, chosen []string, checkData func(*node) error) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
 	}
@@ -110,7 +142,7 @@ func (s *Store) join(ctx context.Context, addresses []string, checkData func(*no
 	ctx, cancel := s.storeContext(ctx)
 	defer cancel()
 	n := s.node.Load()
-	if err := n.member.MayJoin(ctx, addresses); err != nil {
+	if err := n.member.MayJoin(ctx, chosen); err != nil {
 		return err
 	}
 	if err := s.discardAndJoin(ctx, n, addresses, checkData); err != nil {

@@ -22,7 +22,7 @@ func (n *node) checkUnused() error {
 func (s *Store) joinIfUnused(addresses []string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.timing.cluster.Change)
 	defer cancel()
-	return s.join(ctx, addresses, (*node).checkUnused)
+	return s.join(ctx, addresses, addresses, (*node).checkUnused)
 }
 
 // leaveAndJoin makes this node leave its cluster, which has never stored any data, and join the cluster at addresses as

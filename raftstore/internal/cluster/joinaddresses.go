@@ -34,21 +34,28 @@ func (m *Member) probeEach(ctx context.Context, peers []peernet.Peer) []probed {
 
 // probeShared is like probeEach, but allows for addresses that several nodes share. Such an address may lead to this
 // node itself, or to another node without a leader. probeShared then closes the connection, so that a load balancer can
-// choose again next time. If a host name has several addresses, it also appends a result for each.
-func (m *Member) probeShared(ctx context.Context, peers []peernet.Peer) []probed {
+// choose again next time. If a host name has several addresses, and expand is true for the node that has responded,
+// probeShared also appends a result for each address.
+func (m *Member) probeShared(ctx context.Context, peers []peernet.Peer, expand func(probed) bool) []probed {
 	all := m.probeEach(ctx, peers)
-	var more []string
+	var more []peernet.Peer
 	for _, h := range all {
-		isDeadEnd := h.err == nil && (h.ID == m.ID || h.Leader.Address == "")
-		if h.peer.ID != "" || !isDeadEnd {
+		if h.peer.ID != "" || h.err != nil {
 			continue
 		}
-		m.Peers.Drop(h.peer)
+		if h.ID == m.ID || h.Leader.Address == "" {
+			m.Peers.Drop(h.peer)
+		}
+		if !expand(h) {
+			continue
+		}
 		if addresses := m.Peers.Expand(ctx, h.peer.Address); len(addresses) > 1 {
-			more = append(more, addresses[:min(len(addresses), maxAddressesPerName)]...)
+			for _, address := range addresses[:min(len(addresses), maxAddressesPerName)] {
+				more = append(more, peernet.Peer{Address: address})
+			}
 		}
 	}
-	return append(all, m.probeEach(ctx, m.peersAt(more))...)
+	return append(all, m.probeEach(ctx, more)...)
 }
 
 // peersAt returns a peer without a server ID for each of the addresses, except the address that this node advertises.
@@ -70,13 +77,34 @@ type JoinTarget struct {
 	// IsOwnCluster is set if the addresses lead to a cluster of several nodes that has admitted this node, and to no
 	// other such cluster.
 	IsOwnCluster bool
+	// Foreign is the name of a node in a working cluster of several nodes that has not admitted this node, or "".
+	Foreign string
+	// Chosen holds the addresses of the nodes that this node would ask to admit it (see joinchoice.go).
+	Chosen []string
+	// IsForming is set if several other nodes respond, and none is in a working cluster of several nodes.
+	IsForming bool
+	// IsClusterWithData is set if the chosen nodes are in a cluster of several nodes that is not known to be empty.
+	IsClusterWithData bool
+	// Bypassed is the name of another node that has data while the chosen nodes are empty, or "".
+	Bypassed string
 }
 
 // ExamineJoinTarget probes the nodes at addresses. It changes nothing.
 func (m *Member) ExamineJoinTarget(ctx context.Context, addresses []string) JoinTarget {
 	target := JoinTarget{HasSelf: slices.Contains(addresses, m.Address)}
-	var isAdmitted, hasOtherCluster, hasSilentNode bool
-	for _, h := range m.probeShared(ctx, m.peersAt(addresses)) {
+	all := m.probeShared(ctx, m.peersAt(addresses), func(probed) bool { return true })
+	chosen, rank := m.chooseJoinTarget(all)
+	for _, h := range chosen {
+		target.Chosen = append(target.Chosen, h.peer.Address)
+	}
+	if rank == rankNone || rank == rankLeaderless {
+		target.Chosen = addresses // Any of the nodes may be the first to become available.
+	}
+	isChosenEmpty := !slices.ContainsFunc(chosen, probed.mayHaveData)
+	target.IsClusterWithData = rank == rankCluster && !isChosenEmpty
+	others := make(map[string]bool)
+	var isAdmitted, hasSilentNode bool
+	for _, h := range all {
 		if h.err != nil {
 			// A host name may have an address of another IP version, on which nothing listens.
 			hasSilentNode = hasSilentNode || slices.Contains(addresses, h.peer.Address)
@@ -86,22 +114,28 @@ func (m *Member) ExamineJoinTarget(ctx context.Context, addresses []string) Join
 			target.HasSelf = true
 			continue
 		}
-		target.HasOthers = true
+		others[h.Name()] = true
+		if isChosenEmpty && h.hasData() {
+			target.Bypassed = h.Name()
+		}
 		_, isMember := m.Raft.Member(h.ID)
-		followsAnotherNode := h.Leader.ID != "" && h.Leader.ID != h.ID
+		_, followsMember := m.Raft.Member(h.Leader.ID)
+		hasForeignLeader := h.Leader.ID != "" && !isMember && !followsMember
 		switch {
 		case h.KnowsRequester():
 			isAdmitted = isAdmitted || isMember || h.Phase == datadir.PhaseMember
-		case !isMember && followsAnotherNode:
-			hasOtherCluster = true
+		case hasForeignLeader && h.hasCompany():
+			target.Foreign = h.Name()
 		}
 	}
+	target.HasOthers = len(others) > 0
+	target.IsForming = len(others) > 1 && rank < rankCluster
 	members := len(m.Raft.Members()) // A node that is still receiving its first snapshot knows no members.
 	hasOnlySelf := target.HasSelf && !target.HasOthers && !hasSilentNode
 	if hasOnlySelf {
 		target.IsOwnCluster = members > 1
 	} else {
-		target.IsOwnCluster = members != 1 && isAdmitted && !hasOtherCluster
+		target.IsOwnCluster = members != 1 && isAdmitted && target.Foreign == ""
 	}
 	return target
 }

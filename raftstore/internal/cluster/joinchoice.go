@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+)
+
+// Choosing the node to join
+//
+// A script may give the same addresses to many standalone nodes. These rules keep them from forming two clusters:
+//
+//  1. A node asks only the best of the other nodes (see joinRank), even if that node refuses. So all nodes but the best
+//     node itself make the same choice.
+//  2. The best node may join the second best, which the other nodes then choose too. Once a node has agreed to admit
+//     another node, it stays where it is (see Timing.Agreement).
+//  3. Nodes can still disagree, for example if the best node starts while they choose. So Store.Join probes the
+//     addresses again after it has joined, and fails if it finds a second cluster.
+
+// A joinRank says how strongly a joining node prefers another node. Higher is better.
+type joinRank int
+
+const (
+	rankNone       joinRank = iota // this node, a silent node, or a node that is waiting to be admitted
+	rankEmpty                      // a standalone node without data
+	rankUnknown                    // a leader of an earlier release, which may have data and followers
+	rankData                       // a standalone node with data
+	rankLeaderless                 // a member whose cluster may be electing a leader
+	rankCluster                    // a node of a cluster that has several members, or was recovered from such a cluster
+)
+
+// rank returns the joinRank of the node h.
+func (m *Member) rank(h probed) joinRank {
+	switch {
+	case h.err != nil, h.ID == m.ID, h.Phase == datadir.PhaseNew:
+		return rankNone
+	case h.Leader.ID == "" && h.Phase == datadir.PhaseMember:
+		return rankLeaderless
+	case h.Leader.ID == "":
+		return rankNone
+	case h.hasCompany(), len(h.Replaced) > 0:
+		return rankCluster
+	case h.Standing == nil:
+		return rankUnknown
+	case h.hasData():
+		return rankData
+	}
+	return rankEmpty
+}
+
+// hasCompany reports whether the node is known to share its cluster with another node.
+func (h probed) hasCompany() bool {
+	followsAnotherNode := h.Leader.ID != "" && h.Leader.ID != h.ID
+	return followsAnotherNode || h.Standing != nil && h.Standing.HasCompany
+}
+
+// hasData reports whether the node is known to store data of clients.
+func (h probed) hasData() bool { return h.Standing != nil && h.Standing.HasData }
+
+// mayHaveData is like hasData, but is also true if the node does not say.
+func (h probed) mayHaveData() bool { return h.Standing == nil || h.Standing.HasData }
+
+// chooseJoinTarget returns the nodes among all that a joining node may ask (rule 1), and their rank.
+func (m *Member) chooseJoinTarget(all []probed) (chosen []probed, best joinRank) {
+	for _, h := range all {
+		best = max(best, m.rank(h))
+	}
+	chosen = slices.DeleteFunc(slices.Clone(all), func(h probed) bool { return m.rank(h) < best })
+	switch best {
+	case rankEmpty: // Choose by name, because DNS may give each node the addresses in another order.
+		slices.SortStableFunc(chosen, func(a, b probed) int { return cmp.Compare(a.Name(), b.Name()) })
+		return chosen[:1], best
+	case rankUnknown, rankData: // The operator's order decides whose data the cluster gets.
+		return chosen[:1], best
+	}
+	return chosen, best
+}
