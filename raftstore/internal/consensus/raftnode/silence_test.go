@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -117,6 +118,31 @@ func TestLeaderReturnsAfterItsLease(t *testing.T) {
 			if took := c.stall(t, c.Leader(), stall, i); took > 900*time.Millisecond {
 				t.Errorf("a stall of %v delayed a write by %v", stall, took)
 			}
+		}
+	})
+}
+
+// TestLeaderReturnsBesideSilentVoter checks that a follower does not refuse its former leader while its own round of
+// pre-votes, which it cannot win, waits for a silent voter.
+func TestLeaderReturnsBesideSilentVoter(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startStallingCluster(t, 3)
+		leader, silent := c.Nodes["n3"], c.Nodes["n2"] // The follower n1 has the lowest ID.
+		var waits []time.Duration
+		for i := range 11 {
+			rafttest.MakeLeader(t, leader)
+			<-time.After(time.Second)
+			began := time.Now()
+			c.stallOf(silent.Config.Peer).Store(began.Add(2 * time.Second).UnixNano())
+			c.stallOf(leader.Config.Peer).Store(began.Add(650 * time.Millisecond).UnixNano())
+			rafttest.Add(t, leader.Store, i)
+			waits = append(waits, time.Since(began))
+			<-time.After(2 * time.Second)
+		}
+		slices.Sort(waits)
+		// Judge by the median, because Raft's own random timer interferes with some elections.
+		if waits[len(waits)/2] > 950*time.Millisecond {
+			t.Errorf("the writes took %v", waits)
 		}
 	})
 }
