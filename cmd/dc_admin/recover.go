@@ -30,8 +30,8 @@ again.
 The command also keeps the data of a standalone node whose Raft log, snapshot metadata or node.json
 is damaged or missing.
 
-Make sure that the lost nodes stay down. A single node that returns learns that it is no longer a
-member, and exits with status 3. But a returning majority would form a separate cluster.
+Keep the lost nodes from starting on their old files. A majority of them would form a separate
+cluster, and serve outdated data, including deleted sessions.
 
 To keep two survivors, list their names and peer addresses in -members. Stop both, run the same
 command on each, and start both. The node with the newer log becomes the leader, and the other
@@ -118,15 +118,20 @@ func describeDryRun(r raftstore.Recovery) string {
 	return text
 }
 
+// keepOldNodesDown is the warning that ends the output of a recovery.
+const keepOldNodesDown = "\nKeep any lost nodes from starting on their old files: a majority of them would serve " +
+	"outdated data."
+
 func describeRecovery(r raftstore.Recovery) string {
 	if len(r.Members) > 1 {
 		return fmt.Sprintf("Recovered %s with %d sessions and records, up to log entry %d of term %d, in a cluster "+
 			"of %s.\nRun the same command on each of these nodes and start them. Then start the other nodes with "+
-			"empty data directories.",
+			"empty data directories."+keepOldNodesDown,
 			r.Node, r.Sessions, r.LastIndex, r.LastTerm, strings.Join(r.Members, ", "))
 	}
 	return fmt.Sprintf("Recovered %s with %d sessions and records, as the only member of its cluster.\nStart it as "+
-		"usual. Then start the other nodes with empty data directories; they will join it.", r.Node, r.Sessions)
+		"usual. Then start the other nodes with empty data directories; they will join it."+keepOldNodesDown,
+		r.Node, r.Sessions)
 }
 
 // formatTimeAgo formats t as a date and time, followed by how long ago that was.
