@@ -104,7 +104,7 @@ const chooseData = "give only the address of the node whose data you want to kee
 // checkListedData returns an error if n, which is itself among the addresses to join, must keep its data even though
 // the caller allows discarding them. The same command runs on the other nodes, which expect to receive these data.
 func checkListedData(n *node, target cluster.JoinTarget) error {
-	if n.State.Len() == 0 || target.IsClusterWithData {
+	if !n.State.Live(0) || target.IsClusterWithData {
 		return nil
 	}
 	return refuse("cannot join: this node is in the list itself and has %s; let the other nodes join it first, or "+

@@ -55,7 +55,7 @@ func (h probed) hasCompany() bool {
 	return followsAnotherNode || h.Standing != nil && h.Standing.HasCompany
 }
 
-// hasData reports whether the node is known to store data of clients.
+// hasData reports whether the node is known to store data, even if only ticket keys or access rules.
 func (h probed) hasData() bool { return h.Standing != nil && h.Standing.HasData }
 
 // mayHaveData is like hasData, but is also true if the node does not say.

@@ -10,7 +10,9 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/cluster/testhook"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 )
 
@@ -79,6 +81,15 @@ func TestJoinKeepsListedData(t *testing.T) {
 		wantJoinRefused(t, nodes[4], at, advice)
 		joinConcurrently(t, nodes, func(int) []string { return at })
 		rafttest.WantSession(t, nodes[0].Store, 1)
+	})
+	testutil.RunBubble(t, "only ticket keys", func(t *testing.T) {
+		nodes, at := startStandalone(t, 5)
+		_, err := tickets.Create(rafttest.Ctx(t), nodes[4].Store, "web", time.Hour, time.Hour)
+		testutil.OK(t, err)
+		joinConcurrently(t, nodes, func(int) []string { return at })
+		if testhook.Of(nodes[4].Store).Replica.State.InternalRecords() == 0 {
+			t.Error("the ticket keys were discarded")
+		}
 	})
 	testutil.RunBubble(t, "an empty cluster", func(t *testing.T) {
 		nodes, at := startStandalone(t, 4)
