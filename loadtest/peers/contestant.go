@@ -92,7 +92,7 @@ var kinds = []kind{
 		comparedWith: []string{"own3", "redis-mem", "redis-sync", "valkey", "etcd"}},
 	{name: "leader3", about: "three dc_server, Redis protocol, all workers at the leader", program: "dc_server",
 		version: "-version", new: newNodes(nodes), group: "three", speaks: redisProtocol, role: raftstore.RoleLeader,
-		comparedWith: []string{"redis-mem", "valkey"}},
+		suites: webSuite, comparedWith: []string{"redis-mem", "valkey"}},
 	{name: "followers3", about: "three dc_server, Redis protocol, all workers at the followers", program: "dc_server",
 		version: "-version", new: newNodes(nodes), group: "three", speaks: redisProtocol, role: raftstore.RoleFollower,
 		comparedWith: []string{"redis-mem", "valkey"}},

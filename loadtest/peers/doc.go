@@ -4,7 +4,7 @@
 // Without a subcommand, it compares workloads as described below. The subcommands collections, failover, farm, hits,
 // messages, pages, queues, scale and short are the other benchmarks of the performance guide, and "make bench-NAME"
 // runs one. Each has a file of that name. They share their rounds (lab.go), their servers (system.go) and their table
-// (comparison.go).
+// (comparison.go). The subcommand failover includes a comparison with Valkey and Sentinel (sentinel.go).
 //
 // In the comparison of workloads and in farm, -delay adds a round-trip time to and between the servers (delay.go). In
 // pages, -delay is the whole round-trip time, including the time that the loopback takes.
@@ -28,12 +28,12 @@
 // With -web, the benchmark measures the requests of a web site among 200,000 sessions, in the Redis protocol:
 //
 //   - resp3: three dc_server nodes
+//   - leader3: the same nodes, with all workers at the leader, where Sentinel clients connect
 //   - proxy3: the same nodes behind one dc_client, or behind as many as -proxies says
 //   - valkey: a master and two replicas that fsync every write. Each write is followed by WAITAOF 1 1, so it is on two
 //     disks when it completes, like a write to distcache (valkey.go).
 //
-// Two more contestants use the same nodes as resp3, and must be selected with -only: leader3 connects all workers to
-// the leader, and followers3 connects them to the two followers.
+// The contestant followers3 connects all workers to the two followers, and must be selected with -only.
 //
 // With -fronts, the benchmark measures the memcached and Redis front ends instead. The contestants are then:
 //

@@ -38,11 +38,23 @@ var failoverFigures = []string{"next ADD at either survivor", "next ADD at both"
 func failoverFlags(set *config.Set) func(*lab) {
 	var logs bool
 	set.Bool(&logs, "logs", "print the survivors' log messages of each slow failover")
-	faults := leaderFaults
-	worksFlag(set, &faults, func(f leaderFault) string { return f.name })
+	sentinelRounds := uint64(3)
+	set.Count(&sentinelRounds, maxRounds, "sentinel-rounds", "number of rounds of the workload sentinel")
+	var works []string
+	for _, fault := range leaderFaults {
+		works = append(works, fault.name)
+	}
+	works = append(works, "sentinel")
+	worksFlag(set, &works, func(name string) string { return name })
 	return func(l *lab) {
-		for _, fault := range faults {
-			l.scope(func() { measureFailovers(l, fault, logs) })
+		for _, fault := range leaderFaults {
+			if slices.Contains(works, fault.name) {
+				l.scope(func() { measureFailovers(l, fault, logs) })
+			}
+		}
+		if slices.Contains(works, "sentinel") {
+			l.rounds = int(sentinelRounds)
+			compareWithSentinel(l)
 		}
 	}
 }

@@ -26,7 +26,7 @@ type subcommand struct {
 
 var subcommands = []subcommand{
 	{"collections", "the cost of commands by the size of a collection, beside Redis", 3, collectionsFlags},
-	{"failover", "the time until a cluster responds after its leader freezes or is killed, beside etcd", 100,
+	{"failover", "the pause and the lost writes when a leader fails, beside etcd and Valkey with Sentinel", 30,
 		failoverFlags},
 	{"farm", "shared keys and queues through many proxies with a network delay, beside Valkey", 5, farmFlags},
 	{"hits", "hit ratios and lost logins of a full cache, beside Valkey and memcached", 3, hitsFlags},

@@ -117,7 +117,7 @@ func TestSubcommands(t *testing.T) {
 	bin := buildServer(t)
 	for args, rows := range map[string][]string{
 		"collections -sizes 40 -commands 20": {"HSET: per second", "XREADGROUP: CPU µs, leader or only server"},
-		"failover":                           {"next ADD at both, ms", "next GET at both, 90th percentile, ms"},
+		"failover -works silent,killed":      {"next ADD at both, ms", "next GET at both, 90th percentile, ms"},
 		"farm -works sidekiq,get -proxies 2 -clients 2 -duration 100ms": {"direct: CPU µs, busiest follower",
 			"2 proxies: rate ÷ direct", "2 proxies: CPU µs, proxies"},
 		"hits -works idle -duration 1ms": {hitsFigure, loginsFigure, "keys at the end"},
