@@ -11,8 +11,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 )
 
-// partitionTime is how long only the client reaches the master. It is twice the time that the slowest configuration of
-// Valkey needs for a failover.
+// partitionTime is how long only the client reaches the master. Every contender fails over in less time.
 const partitionTime = 12 * time.Second
 
 // sentinelPeriod is the longest interval between Sentinel's pings, and between a replica's acknowledgments.
@@ -26,7 +25,8 @@ type sentinelContender struct {
 }
 
 // sentinelContenders returns each build with its default settings, and the configurations of Valkey. Sentinel's
-// tutorial detects a failure after 5 s, and distcache after 0.5 s.
+// tutorial detects a failure after 5 s, and distcache after 0.5 s. The tuned configurations take only 0.1 s, at the
+// risk of needless failovers.
 func (l *lab) sentinelContenders() (list []sentinelContender) {
 	for _, b := range l.builds {
 		list = append(list, sentinelContender{name: b.name, start: func(s *sentinelSite) { s.startDistcache(b) }})
@@ -34,13 +34,12 @@ func (l *lab) sentinelContenders() (list []sentinelContender) {
 	valkey := func(downAfter time.Duration, flags ...string) func(*sentinelSite) {
 		return func(s *sentinelSite) { s.startValkey(downAfter, flags) }
 	}
-	const slow, fast = 5 * time.Second, 500 * time.Millisecond
+	const slow, fast = 5 * time.Second, 100 * time.Millisecond
 	return append(list, []sentinelContender{
 		{name: "Valkey 5 s", start: valkey(slow)},
-		{name: "Valkey 0.5 s", start: valkey(fast)},
-		{name: "Valkey 0.5 s, min-replicas",
+		{name: "Valkey 0.1 s, min-replicas",
 			start: valkey(fast, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "1")},
-		{name: "Valkey 0.5 s, WAITAOF", start: valkey(fast, "--appendfsync", "always"), waitsForDisks: true},
+		{name: "Valkey 0.1 s, WAITAOF", start: valkey(fast, "--appendfsync", "always"), waitsForDisks: true},
 	}...)
 }
 

@@ -39,7 +39,7 @@ func TestPartitionLosses(t *testing.T) {
 		t.Skip(err)
 	}
 	builds := []build{{"distcache", buildServer(t)}}
-	for name, loses := range map[string]bool{"distcache": false, "Valkey 5 s": true, "Valkey 0.5 s, WAITAOF": false} {
+	for name, loses := range map[string]bool{"distcache": false, "Valkey 5 s": true, "Valkey 0.1 s, WAITAOF": false} {
 		t.Run(name, func(t *testing.T) {
 			l := &lab{ctx: t.Context(), stderr: io.Discard, builds: builds, dir: testutil.ShortDir(t)}
 			contenders := l.sentinelContenders()
