@@ -56,7 +56,8 @@ func (s *sentinelSite) startDistcache(b build) {
 	}
 	for i, h := range s.nodeHosts {
 		n := cluster[i]
-		n.Flags("-cluster", cluster.Members(), "-insecure-peer", "-redis", h.address(redisPort), "-sentinel", masterName)
+		n.Flags("-cluster", cluster.Members(), "-insecure-peer",
+			"-redis", h.address(redisPort), "-sentinel", masterName)
 		n.Command = h.command(n.Command...)
 		s.start(&n.Process)
 		s.sentinels = append(s.sentinels, h.address(redisPort))
