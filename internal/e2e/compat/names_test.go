@@ -121,16 +121,21 @@ func namesOf(t *testing.T, bin, source string) []string {
 	for _, tool := range []string{"dc_server", "dc_client", "dc_snoop", "dc_test"} {
 		n.flags(tool, "-h")
 	}
+	n.addRuntimeNames(source)
+	verbs := map[string]bool{}
 	for _, line := range commands {
 		if verb := strings.Fields(line)[1]; strings.HasPrefix(line, "dc_admin ") && verb[0] != '-' && verb != "nosuch" {
-			n.flags("dc_admin", "help", verb)
+			verbs[verb] = true
 		}
+	}
+	for verb := range verbs {
+		n.flags("dc_admin", "help", verb)
+		n.addIgnoredFlags(verb)
 	}
 	for _, tool := range []string{"dc_server", "dc_client", "dc_snoop"} {
 		text, _ := n.run(tool, "-settings")
 		n.addMatches(tool+" setting", settingLine, text)
 	}
-	n.addRuntimeNames(source)
 	return slices.Sorted(maps.Keys(n.known))
 }
 
@@ -173,6 +178,28 @@ func (n *nameCollector) addMatches(kind string, pattern *regexp.Regexp, text str
 func (n *nameCollector) flags(tool string, args ...string) {
 	text, _ := n.run(tool, args...)
 	n.addMatches(strings.TrimSuffix(tool+" "+strings.Join(args[1:], " "), " "), flagLine, text)
+}
+
+// addIgnoredFlags records the global flags that the help of a dc_admin command omits, but that the command accepts with
+// a warning. It needs the certificate that addRuntimeNames creates.
+func (n *nameCollector) addIgnoredFlags(verb string) {
+	for name, args := range map[string][]string{
+		"-certs VALUE":   {"-certs", filepath.Join(n.dir, "ca", "n1")},
+		"-connect VALUE": {"-connect", "UNIX:" + filepath.Join(n.dir, "nobody")},
+		"-json":          {"-json"},
+		"-timeout VALUE": {"-timeout", "1m"},
+	} {
+		name = "dc_admin " + verb + " " + name
+		if n.known[name] {
+			continue
+		}
+		// The surplus operands make the command fail after the warning, so that it changes nothing.
+		cmd := exec.Command(filepath.Join(n.bin, "dc_admin"), append(args, verb, "too", "many", "operands")...)
+		out, _ := cmd.CombinedOutput()
+		if strings.Contains(string(out), "warning: "+args[0]+" is ignored") {
+			n.known[name] = true
+		}
+	}
 }
 
 // addRuntimeNames collects the public names that only running programs reveal: the metrics, HTTP routes and JSON fields
