@@ -94,7 +94,7 @@ func (c sentinelContender) measure(l *lab, t *comparison, name string, fault fun
 	t.add(c.name, name+": acknowledged logins lost", float64(logins.countLost()))
 }
 
-// cutPower disconnects the master from all other hosts for good, and stops the logins once they succeed again.
+// cutPower permanently disconnects the master from all other hosts, and stops the logins once they succeed again.
 func (s *sentinelSite) cutPower(logins *loginLoad) {
 	master := s.master()
 	s.disconnect(s.router, master, append(s.peersOf(master), s.clientHost))
@@ -103,7 +103,7 @@ func (s *sentinelSite) cutPower(logins *loginLoad) {
 }
 
 // partition disconnects the master from all hosts but the client's for partitionTime, and stops the logins. It returns
-// when the old master has become a replica, so a login that is missing then is lost for good.
+// when the old master has become a replica, so a login that is missing then is permanently lost.
 func (s *sentinelSite) partition(logins *loginLoad) {
 	master := s.master()
 	reconnect := s.disconnect(s.router, master, s.peersOf(master))
