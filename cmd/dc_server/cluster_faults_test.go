@@ -235,6 +235,7 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 // TestKillDuringJoin kills a standalone node while it is discarding its data to join a cluster. It checks that after a
 // restart the node is either standalone with all its old data, or a member with the cluster's data.
 func TestKillDuringJoin(t *testing.T) {
+	testutil.LargeButRaced(t)
 	t.Parallel()
 	ctx := testContext(t)
 	first := startSingle(t, ctx, "n1")

@@ -151,6 +151,7 @@ func TestCheckCertificateHost(t *testing.T) {
 // TestCertificateIsReplacedUnderLoad checks that the server uses a new certificate soon after its files change, without
 // closing connections or failing requests.
 func TestCertificateIsReplacedUnderLoad(t *testing.T) {
+	testutil.LargeButRaced(t)
 	dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "web1": tlsconf.Client})
 	p := start(t, "-memory", "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(dir, "n1"))
 	at := testutil.Address(t, "TLS:"+p.clients[0]).WithTLS(clientTLS(t, dir, "web1"))

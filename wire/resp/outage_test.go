@@ -17,6 +17,7 @@ import (
 // TestPopOutlastsOutage checks that a blocking command whose commit stalls gets its element once, although the
 // command's own timeout expires meanwhile.
 func TestPopOutlastsOutage(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const list, set = "RPUSH k a b", "ZADD k 1 a 2 b"
 	onEveryServer(t, func(t *testing.T, r *outageRig) {
 		for _, c := range []struct{ fill, pop, want, check, left string }{
@@ -180,6 +181,7 @@ func TestStartOfOutage(t *testing.T) {
 
 // TestEndOfWait checks what clients see if the outage outlasts their wait, or if the server stops.
 func TestEndOfWait(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, stop := range []bool{false, true} {
 		onEveryServer(t, func(t *testing.T, r *outageRig) {
 			inDoubt, unsent, subscriber := r.dial("DEL l"), r.dial("DEL n"), r.dial()

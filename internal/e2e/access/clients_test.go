@@ -30,6 +30,7 @@ func (s *site) wantUsage(want string) {
 }
 
 func TestUsageCoversTheCluster(t *testing.T) {
+	testutil.Large(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 3)
 		followers := s.Followers()

@@ -36,6 +36,7 @@ func TestPassingRun(t *testing.T) {
 }
 
 func TestFailingRuns(t *testing.T) {
+	testutil.Large(t)
 	for _, c := range []struct{ tests, flag, want string }{
 		{"Passes|Fails|Exits", "-count=1", "wrong result\n--- FAIL: TestFails"},
 		{"Prints|Fails", "-count=1", "WARNING\n    its details"},

@@ -56,6 +56,7 @@ func runOn(t *testing.T, name string, d time.Duration, want string, stores ...*s
 }
 
 func TestOneStorePasses(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, name := range Names() {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			records, d := store.NewMemory(0), 50*time.Millisecond

@@ -228,7 +228,10 @@ func moveAll(t *testing.T, nodes []*testcluster.Node) {
 
 // TestAllAddressesChange checks that a cluster recovers when all nodes restart at new addresses, as containers do, with
 // an updated -cluster list.
-func TestAllAddressesChange(t *testing.T) { rafttest.WithoutRaceDetector(t, testAllAddressesChange) }
+func TestAllAddressesChange(t *testing.T) {
+	testutil.Large(t)
+	rafttest.WithoutRaceDetector(t, testAllAddressesChange)
+}
 
 func testAllAddressesChange(t *testing.T) {
 	c := testcluster.Start(t, 5)

@@ -10,7 +10,10 @@ import (
 
 // TestInterruptedSnapshot checks that a follower catches up after its snapshot transfer is interrupted twice: first by
 // stopping the follower, and then by isolating the leader. The next leader must send its own snapshot.
-func TestInterruptedSnapshot(t *testing.T) { testutil.Bubble(t, testInterruptedSnapshot) }
+func TestInterruptedSnapshot(t *testing.T) {
+	testutil.LargeButRaced(t)
+	testutil.Bubble(t, testInterruptedSnapshot)
+}
 
 func testInterruptedSnapshot(t *testing.T) {
 	c, leader, stays, away := rafttest.StartSnapshotCluster(t, raftstore.LogWAL)
