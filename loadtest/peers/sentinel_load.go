@@ -44,6 +44,8 @@ func (s *sentinelSite) startLogins(waitsForDisks bool) *loginLoad {
 		ReadTimeout:   failoverTimeout,
 		MaxRetries:    -1,
 		DialerRetries: 1,
+		// After PoolSize failed dials, go-redis dials only once per second, which would lengthen the longer pauses.
+		PoolSize: 10000,
 	})
 	s.cleanup(func() { client.Close() })
 	ctx, cancel := context.WithCancel(s.ctx)
