@@ -30,6 +30,7 @@ var All = []Release{
 	{"0.8.0", "9451087e"},
 	{"0.9.0", "94437593"},
 	{"0.10.0", "37d004d0"},
+	{"0.11.0", "2d4318ff"},
 }
 
 // First returns the oldest release.
