@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"slices"
@@ -130,7 +129,7 @@ func (m *Memory) writePage(p *wire.Part, version uint64) {
 	}
 	if p.Do == wire.DoStore {
 		t.bytes += uint64(len(p.Key) + len(p.Value))
-		t.pages[string(p.Key)] = page{bytes.Clone(p.Value), version}
+		t.pages[string(p.Key)] = page{cloneValue(p.Value), version}
 	}
 	m.bytes += t.bytes
 }

@@ -225,3 +225,37 @@ func TestSize(t *testing.T) {
 	testutil.OK(t, m.Clear(background))
 	want(0)
 }
+
+// A sharedBufferStore returns every value in the same buffer, which has spare capacity.
+type sharedBufferStore struct {
+	store.Records
+	buffer [16]byte
+}
+
+func (s *sharedBufferStore) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
+	r, err := s.Records.Load(ctx, key, value)
+	r.Value = append(s.buffer[:0], r.Value...)
+	return r, err
+}
+
+func TestUpdateAppendsToACopy(t *testing.T) {
+	m := store.NewMemory(0)
+	defer m.Close()
+	storetest.ConcurrentAppends(t, &sharedBufferStore{Records: m})
+}
+
+// TestMemoryValuesHaveNoSpareCapacity checks that readers can append to a value without Update too.
+func TestMemoryValuesHaveNoSpareCapacity(t *testing.T) {
+	m, key := store.NewMemory(0), []byte("k")
+	defer m.Close()
+	testutil.OK(t, m.Add(t.Context(), key, []byte("a"), time.Hour))
+	_, err := m.Put(t.Context(), key, wire.Record{Value: []byte("a")}, wire.Condition{})
+	testutil.OK(t, err)
+	session, err := m.Get(t.Context(), key)
+	testutil.OK(t, err)
+	record, err := m.Load(t.Context(), key, true)
+	testutil.OK(t, err)
+	if cap(session) != 1 || cap(record.Value) != 1 {
+		t.Errorf("got the capacities %d and %d, want 1", cap(session), cap(record.Value))
+	}
+}
