@@ -97,6 +97,9 @@ func (m *model) check(x exchange) *WrongAnswer {
 	switch {
 	case yes && mayBeThere:
 	case no && mayBeAbsent:
+	case no:
+		const cause = ": it was lost, or evicted because the server is full (see its -sessions and -max-bytes)"
+		return &WrongAnswer{Expected: m.expected(x, mayBeThere, mayBeAbsent), Got: describeResponse(x) + cause}
 	default:
 		return &WrongAnswer{Expected: m.expected(x, mayBeThere, mayBeAbsent), Got: describeResponse(x),
 			Outlived: yes && m.present,

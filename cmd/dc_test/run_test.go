@@ -414,3 +414,15 @@ func TestUnreachableServer(t *testing.T) {
 		}
 	}
 }
+
+func TestFullServerIsNamedAsACause(t *testing.T) {
+	full := store.NewMemory(2)
+	t.Cleanup(func() { _ = full.Close() })
+	address := serve(t, full)
+	for _, flag := range []string{"-persistent", "-state"} {
+		status, _, errs := dcTest(t.Context(), flag, "-connect", address, "-sessions", "20")
+		if status != 1 || !strings.Contains(errs, "evicted because the server is full") {
+			t.Errorf("%s: status %d\n%s", flag, status, errs)
+		}
+	}
+}

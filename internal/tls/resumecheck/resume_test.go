@@ -10,7 +10,9 @@ import (
 	"errors"
 	"math/big"
 	"net"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -214,5 +216,62 @@ func TestStoredLate(t *testing.T) {
 	resumed, err := Resumes(t.Context(), &Server{resolved: l.Addr().String()}, x)
 	if !resumed || err != nil {
 		t.Errorf("Resumes = %v, %v; want true, nil", resumed, err)
+	}
+}
+
+// withCache makes a server keep its TLS 1.3 sessions in cache, and issue only their IDs as tickets.
+func withCache(cache *sync.Map) func(*tls.Config) {
+	return func(c *tls.Config) {
+		c.MinVersion = tls.VersionTLS13
+		c.WrapSession = func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) {
+			id := (rand.Text() + rand.Text())[:32]
+			cache.Store(id, s)
+			return []byte(id), nil
+		}
+		c.UnwrapSession = func(id []byte, _ tls.ConnectionState) (*tls.SessionState, error) {
+			found, _ := cache.Load(string(id))
+			s, _ := found.(*tls.SessionState)
+			return s, nil
+		}
+	}
+}
+
+func TestSessionCacheWithTLS13(t *testing.T) {
+	t.Parallel()
+	var shared, separate sync.Map
+	key := &[32]byte{1}
+	for name, c := range map[string]struct {
+		second func(*tls.Config)
+		want   []string
+	}{
+		"shared":   {withCache(&shared), []string{"yes", "yes", "yes", "yes"}},
+		"separate": {withCache(&separate), []string{"yes", IDsNotShared, IDsNotShared, "yes"}},
+		"tickets":  {nil, []string{"yes", IDsNotShared, TicketsOff, "yes"}},
+	} {
+		got := resumptionCauses(t, serve(t, key, withCache(&shared)), serve(t, key, c.second))[Ticket13]
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAllResume(t *testing.T) {
+	// Each case says which sessions are resumed by TLS 1.2 ID, by TLS 1.2 ticket and in TLS 1.3. "off" means that no
+	// server supports the TLS version.
+	for farm, want := range map[string]bool{
+		"own all all": true, "all none all": true, "off off all": true, "all none off": true, "all none none": true,
+		"all own all": false, "own none all": false, "all none own": false, "off off own": false,
+		"off off none": false, "off off off": false, "none all none": false,
+	} {
+		var results []Result
+		for i, resumed := range strings.Fields(farm) {
+			other := Result{Kind: Kinds[i], began: resumed != "off", Resumed: resumed == "all"}
+			own := other
+			own.Resumed = other.Resumed || resumed == "own"
+			results = append(results, own, other)
+		}
+		if got := AllResume(results); got != want {
+			t.Errorf("%s: got %t, want %t", farm, got, want)
+		}
 	}
 }
