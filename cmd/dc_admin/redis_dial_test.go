@@ -26,7 +26,7 @@ func serveRedisAs(t *testing.T, request tlsconf.Request, clientAuth tls.ClientAu
 	dir, err := tlsconf.NewCert(ca, request, time.Now())
 	testutil.OK(t, err)
 	mustRun(t, "certs", "new", ca, "admin", "copier")
-	settings, err := loadRedisCerts(tlsconf.Dir(dir))
+	settings, err := loadRedisCerts(tlsconf.Dir(dir), func(warning string) { t.Error(warning) })
 	testutil.OK(t, err)
 	settings.ClientCAs = settings.RootCAs
 	settings.ClientAuth = clientAuth

@@ -21,7 +21,7 @@ func reissue(t *testing.T, dir string, f Files, edit func(*x509.Certificate)) {
 	t.Helper()
 	parent, key, err := readCA(dir)
 	testutil.OK(t, err)
-	pair, err := f.loadKeyPair()
+	pair, err := f.loadKeyPair(func(warning string) { t.Error(warning) })
 	testutil.OK(t, err)
 	edit(pair.Leaf)
 	der, err := x509.CreateCertificate(rand.Reader, pair.Leaf, parent, pair.Leaf.PublicKey, key)
