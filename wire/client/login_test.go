@@ -130,3 +130,18 @@ func dialerFor(t *testing.T, backend store.Store) func(context.Context) (net.Con
 	testutil.Serve(t, l, s)
 	return func(ctx context.Context) (net.Conn, error) { return network.Dial(ctx, l.Addr().String()) }
 }
+
+// A storeWithoutQuorum blocks each write until its context ends, as an embedded node does in an outage.
+type storeWithoutQuorum struct{ store.Records }
+
+func (storeWithoutQuorum) Put(ctx context.Context, _ []byte, _ wire.Record, _ wire.Condition) (uint64, error) {
+	<-ctx.Done()
+	return 0, wire.Disconnected
+}
+
+func TestLoginExampleHasADeadline(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		b := &browser{t: t, site: site{storeWithoutQuorum{}, checkPassword}.handler()}
+		b.visit("POST /login", "user=u1&password=example", http.StatusServiceUnavailable)
+	})
+}

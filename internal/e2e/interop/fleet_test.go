@@ -50,24 +50,29 @@ func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kin
 	testutil.OK(t, leader.CreateTickets(t.Context(), set, every, 2*every))
 	fl := &fleet{period: every}
 	for i := range fl.machines {
-		m := &machine{dir: testutil.ShortDir(t)}
-		fl.machines[i] = m
-		m.agent = f.nodes.Proxy(fmt.Sprintf("agent %d of %s", i+1, set), bin,
-			"-listen", "UNIX:"+filepath.Join(m.dir, "cache"), "-tickets", set+"=raw:"+m.keysFile())
-		for _, k := range kinds {
-			if k.needs != "" && testutil.InCI() {
-				testutil.Needs(t, k.needs)
-			}
-			if k.needs == "" || isInstalled(k.needs) {
-				s, flags := m.configureServer(t, k, set)
-				m.servers = append(m.servers, s)
-				m.agent.Command = append(m.agent.Command, flags...)
-			}
-		}
-		t.Cleanup(func() { m.stop(t) })
-		m.boot(t)
+		fl.machines[i] = newMachine(t, f, fmt.Sprintf("agent %d of %s", i+1, set), set, kinds...)
 	}
 	return fl
+}
+
+// newMachine starts a dc_client with the given name, and one server of each kind that uses the key set.
+func newMachine(t *testing.T, f *testCluster, name, set string, kinds ...serverKind) *machine {
+	m := &machine{dir: testutil.ShortDir(t)}
+	m.agent = f.nodes.Proxy(name, bin,
+		"-listen", "UNIX:"+filepath.Join(m.dir, "cache"), "-tickets", set+"=raw:"+m.keysFile())
+	for _, k := range kinds {
+		if k.needs != "" && testutil.InCI() {
+			testutil.Needs(t, k.needs)
+		}
+		if k.needs == "" || isInstalled(k.needs) {
+			s, flags := m.configureServer(t, k, set)
+			m.servers = append(m.servers, s)
+			m.agent.Command = append(m.agent.Command, flags...)
+		}
+	}
+	t.Cleanup(func() { m.stop(t) })
+	m.boot(t)
+	return m
 }
 
 // configureServer writes the configuration file for a TLS server of kind k. It returns the server, not yet started, and

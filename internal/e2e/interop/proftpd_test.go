@@ -45,6 +45,6 @@ func proftpd(module string) program {
 			})
 		},
 		visits: tls("ProFTPD "+module,
-			client{"TLS 1.2", []string{"-tls1_2", "-no_ticket", "-starttls", "ftp"}, "QUIT\r\n"}),
+			client{"TLS 1.2", []string{"-tls1_2", "-starttls", "ftp"}, "QUIT\r\n"}),
 	}
 }

@@ -98,6 +98,22 @@ func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoint
 // in the file named by the parameter "in", and saves the new session in the file named by "out". Either name may be
 // empty.
 func (c client) handshake(ctx context.Context, at, in, out string) (resumed bool, err error) {
+	cmd := c.command(ctx, at, in, out)
+	said, err := cmd.CombinedOutput()
+	text := string(said)
+	switch {
+	case ctx.Err() != nil:
+		return false, ctx.Err()
+	case strings.Contains(text, "\nReused, TLS"):
+		return true, nil
+	case strings.Contains(text, "\nNew, TLS"):
+		return false, nil
+	}
+	return false, fmt.Errorf("%s: %w\n%s", cmd, err, text)
+}
+
+// command returns the command that connects to the server. The parameters are those of handshake.
+func (c client) command(ctx context.Context, at, in, out string) *exec.Cmd {
 	args := append([]string{"s_client", "-connect", at, "-servername", host, "-ign_eof"}, c.options...)
 	if network(at) == "unix" {
 		args[1] = "-unix"
@@ -110,15 +126,5 @@ func (c client) handshake(ctx context.Context, at, in, out string) (resumed bool
 	}
 	cmd := exec.CommandContext(ctx, "openssl", args...)
 	cmd.Stdin = strings.NewReader(c.say)
-	said, err := cmd.CombinedOutput()
-	text := string(said)
-	switch {
-	case ctx.Err() != nil:
-		return false, ctx.Err()
-	case strings.Contains(text, "\nReused, TLS"):
-		return true, nil
-	case strings.Contains(text, "\nNew, TLS"):
-		return false, nil
-	}
-	return false, fmt.Errorf("openssl %s: %w\n%s", strings.Join(args, " "), err, text)
+	return cmd
 }
