@@ -25,7 +25,8 @@ const intro = `usage: dc_snoop -listen ADDR -server ADDR [flags]
 Relays traffic unchanged between distcache clients and their server, and prints a line
 for each request and each response. If the clients use dc_client, give its socket to -server.
 
-  all messages        dc_snoop -listen UNIX:/run/distcache/snoop -server UNIX:/run/distcache/scache
+  all messages        dc_snoop -listen UNIX:/run/distcache/snoop \
+                          -server UNIX:/run/distcache/scache
   failing REMOVEs     dc_snoop ... -op remove -format json |
                           jq 'select(.event == "answer" and .status != "OK")'
   latency summaries   dc_snoop ... -quiet -stats -interval 5
