@@ -17,10 +17,11 @@ import (
 )
 
 // startStandalone starts the standalone nodes n1, n2 and so on, and returns them with their peer addresses.
-func startStandalone(t *testing.T, count int) (nodes []*testcluster.Node, addresses []string) {
+func startStandalone(t *testing.T, count int, changes ...func(*raftstore.Config)) (nodes []*testcluster.Node,
+	addresses []string) {
 	c := testcluster.New(t)
 	for i := range count {
-		n := rafttest.StartNode(t, c, fmt.Sprint("n", i+1))
+		n := rafttest.StartNode(t, c, fmt.Sprint("n", i+1), changes...)
 		testcluster.Eventually(t, n.Ready)
 		nodes, addresses = append(nodes, n), append(addresses, n.Config.Peer)
 	}

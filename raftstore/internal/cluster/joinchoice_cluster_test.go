@@ -54,6 +54,16 @@ func TestJoinsFormOneCluster(t *testing.T) {
 	})
 }
 
+func TestJoinPrefersTheNodeWithTheGrants(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		nodes, at := startStandalone(t, 5, rafttest.NewAuthority(t).Secure)
+		for _, name := range []string{"n1", "n2", "n4", "n5"} {
+			testutil.OK(t, nodes[2].Grant(name))
+		}
+		joinConcurrently(t, nodes, func(int) []string { return at })
+	})
+}
+
 func TestJoinPrefersACluster(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c := startNamedCluster(t)

@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+)
+
+// leaderNamed returns the response of a node that leads its own cluster. An earlier release sends no standing.
+func leaderNamed(name string, standing *probe.Standing) (h probed) {
+	h.ID, h.Phase, h.Standing = serverid.New(name, "00000001"), datadir.PhaseMember, standing
+	h.Leader.ID = h.ID
+	return h
+}
+
+func TestChooseJoinTarget(t *testing.T) {
+	empty := leaderNamed("a", &probe.Standing{})
+	granting := leaderNamed("b", &probe.Standing{HasGrant: true})
+	alsoGranting := leaderNamed("c", &probe.Standing{HasGrant: true})
+	withData := leaderNamed("d", &probe.Standing{HasData: true})
+	oldMember := leaderNamed("e", &probe.Standing{HasCompany: true, HasData: true})
+	oldMember.Leader.ID = ""
+	recovered := leaderNamed("f", &probe.Standing{HasData: true})
+	recovered.Replaced = []serverid.ID{oldMember.ID}
+	for name, c := range map[string]struct {
+		other, want probed
+		ownGrant    time.Time // ownGrant is when the choosing node has granted a join. The zero time is long expired.
+	}{
+		"grants before names":                     {other: empty, want: granting},
+		"names among nodes with grants":           {other: alsoGranting, want: granting},
+		"names if this node has grants":           {other: granting, want: empty, ownGrant: time.Now()},
+		"data before grants":                      {other: granting, want: withData},
+		"a recovered node before its old cluster": {other: oldMember, want: recovered},
+	} {
+		m := &Member{Options: &Options{Replica: &replica.Replica{ID: "z/00000001"}}, admission: &admission{}}
+		testutil.OK(t, m.admission.grants.give("y", c.ownGrant))
+		chosen, _ := m.chooseJoinTarget([]probed{c.other, c.want})
+		if len(chosen) != 1 || chosen[0].ID != c.want.ID {
+			t.Errorf("%s: got %+v, want only %s", name, chosen, c.want.ID)
+		}
+	}
+}
+
+// TestEarlierReleaseMayHaveData checks that a node which does not report its standing is not taken for empty. Otherwise
+// "join -discard" would refuse to join its cluster.
+func TestEarlierReleaseMayHaveData(t *testing.T) {
+	for standing, want := range map[*probe.Standing]bool{nil: true, {HasData: true}: true, {}: false} {
+		if got := leaderNamed("a", standing).mayHaveData(); got != want {
+			t.Errorf("%+v: got %t, want %t", standing, got, want)
+		}
+	}
+}
