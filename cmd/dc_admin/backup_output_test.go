@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -53,6 +54,18 @@ func TestRedirectedBackupIsIntact(t *testing.T) {
 		merged := append(drainStdout(), drainStderr()...)
 		_, err := raftstore.ReadBackup(bytes.NewReader(merged), nil)
 		testutil.OK(t, err)
+	})
+	t.Run("sockets, which sshd may use instead of pipes", func(t *testing.T) {
+		ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+		testutil.OK(t, err)
+		stdout := os.NewFile(uintptr(ends[0]), "stdout")
+		defer stdout.Close()
+		defer syscall.Close(ends[1])
+		stderr, drain := openPipe(t)
+		testutil.OK(t, run(t.Context(), args, stdout, stderr))
+		if notices := drain(); len(notices) > 0 {
+			t.Errorf("got the notices %q", notices)
+		}
 	})
 	t.Run("standard output by name", func(t *testing.T) {
 		testutil.NeedsLinux(t, "the links in /dev/fd")

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
@@ -123,5 +124,28 @@ func TestNotSealedWithIsBounded(t *testing.T) {
 	}
 	if keys, from := m.NotSealedWith(seal.RingID{}, false, 0); len(keys) > 0 || from > 0 {
 		t.Errorf("got %v, want no plaintext records", keys)
+	}
+}
+
+func TestStagedItemsNeedTheirRing(t *testing.T) {
+	path, now := filepath.Join(t.TempDir(), "key"), time.Now()
+	ring, err := seal.Create(path, time.Hour, now)
+	testutil.OK(t, err)
+	keys, err := seal.Open(path)
+	testutil.OK(t, err)
+	defer keys.Close()
+	stamp := uint64(now.UnixMilli())
+	r := backup.Record{ID: []byte("id"), Expiry: stamp + 60_000, Sealed: true}
+	r.Data, err = keys.Seal(nil, 0, r.ID, []byte("data"), r.Expiry)
+	testutil.OK(t, err)
+
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(stamp), stageOp("one"), stageOp("one", r))
+	if !m.NeedsRing(ring.ID) {
+		t.Error("the ring is not needed during the restore")
+	}
+	applyNext(t, m, at(stamp), replaceOp("one", 1, false), clearOp(entry.ClearSessions))
+	if m.NeedsRing(ring.ID) {
+		t.Error("the ring is needed after a flush")
 	}
 }
