@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -123,9 +125,23 @@ func TestStopHookEndsOnAnUnreachableLeader(t *testing.T) {
 }
 
 func TestNewVoterDoesNotFailTheCheck(t *testing.T) {
-	testutil.Large(t)
-	serve(t, &fakeNode{status: followerStatus, members: membersIn("ready-new 1 ready")})
-	if out, status := runCheck(t, "-can-stop", "-terminating", "-timeout", "2s"); out != "" || status != 0 {
-		t.Errorf("status %d, %s", status, out)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		node := &fakeNode{status: followerStatus, members: membersIn("ready-new 1 ready")}
+		s, l := admin.NewServer(node, slog.New(slog.DiscardHandler)), testutil.Listen(t, "tcp")
+		go s.Serve(l)
+		defer s.Shutdown(t.Context())
+		dial := func(ctx context.Context) (net.Conn, error) {
+			return testutil.NetworkOf(t).Dial(ctx, l.Addr().String())
+		}
+		c := &call{options: new(options), node: admin.NewClient(dial)}
+		defer c.node.Close()
+		c.terminating = true
+
+		ctx, cancel := context.WithTimeout(t.Context(), dnsCacheTime/3)
+		defer cancel()
+		problems, err := c.pollUntilCanStop(ctx)
+		if problems != nil || err != nil || ctx.Err() == nil {
+			t.Errorf("got %v, %v; want success once the timeout has expired (%v)", problems, err, ctx.Err())
+		}
+	})
 }

@@ -116,3 +116,12 @@ func TestAlertsAgreeWithCheck(t *testing.T) {
 		})
 	}
 }
+
+// TestReplacedKeyFileRaisesAnAlert checks that the alert fires although the problem is reported for only ten minutes.
+func TestReplacedKeyFileRaisesAnAlert(t *testing.T) {
+	testutil.Large(t)
+	testutil.Needs(t, "promtool")
+	problems := timeSeries{withTarget(`distcache_problems{kind="seal"}`, 0), "0x5 1x8 0x15"}
+	r := recording{series: []timeSeries{problems}, step: time.Minute, evaluation: time.Minute, length: 30 * time.Minute}
+	r.checkAlerts(t, "DistcacheProblem")
+}

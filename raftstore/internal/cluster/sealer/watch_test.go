@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
@@ -39,4 +40,18 @@ func TestKeylessMemberMissesProbe(t *testing.T) {
 			t.Errorf("at %v: a member without a key: %v, want %v", now, v.keyless, look.want)
 		}
 	}
+}
+
+func TestReplacedFileIsReportedForTenMinutes(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		for age, want := range map[time.Duration]bool{
+			0: true, 10 * time.Minute: true, 11 * time.Minute: false, -time.Hour: false,
+		} {
+			var s Sealer
+			s.writtenBack.Store(new(time.Now().Add(-age)))
+			if got := s.describeReplacedFile(); (got != "") != want {
+				t.Errorf("after %v: got %q", age, got)
+			}
+		}
+	})
 }
