@@ -102,14 +102,7 @@ func (b collectionBench) commandsPerKey() int { return b.size / 4 }
 
 // measure starts a standalone node of each build and Redis, fills them, and measures the commands in turns.
 func (b collectionBench) measure(l *lab) {
-	var systems []*system
-	for _, build := range l.builds {
-		at := l.freeAddress()
-		s := l.startNodes(build, 1, "-redis", "IP:"+at, "-timeout", "1m")
-		s.producers, s.consumers = at, at
-		systems = append(systems, s)
-	}
-	systems = append(systems, l.startRedis("--auto-aof-rewrite-percentage", "0")...)
+	systems := append(l.startStandalone(), l.startRedis("--auto-aof-rewrite-percentage", "0")...)
 	for _, s := range systems {
 		l.logf("filling %s with the type %s, size %d", s.name, b.name, b.size)
 		b.fill(s)

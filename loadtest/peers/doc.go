@@ -2,7 +2,7 @@
 // a separate module, so that distcache does not depend on the etcd and Redis clients.
 //
 // Without a subcommand, it compares workloads as described below. The subcommands collections, failover, farm, hits,
-// messages, pages, queues, scale and short are the other benchmarks of the performance guide, and "make bench-NAME"
+// keys, messages, pages, queues, scale and short are the other benchmarks of the guides, and "make bench-NAME"
 // runs one. Each has a file of that name. They share their rounds (lab.go), their servers (system.go) and their table
 // (comparison.go). The subcommand failover includes a comparison with Valkey and Sentinel (sentinel.go).
 //

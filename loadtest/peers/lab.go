@@ -30,6 +30,7 @@ var subcommands = []subcommand{
 		failoverFlags},
 	{"farm", "shared keys and queues through many proxies with a network delay, beside Valkey", 5, farmFlags},
 	{"hits", "hit ratios and lost logins of a full cache, beside Valkey and memcached", 3, hitsFlags},
+	{"keys", "the CPU time of KEYS in a large database, beside Valkey", 5, keysFlags},
 	{"messages", "pub/sub and blocking commands, beside Redis", 5, messagesFlags},
 	{"pages", "the latency of single web pages with a network delay, beside Valkey", 5, pagesFlags},
 	{"queues", "the jobs per second of Sidekiq and BullMQ, beside Redis", 5, queuesFlags},

@@ -121,6 +121,7 @@ func TestSubcommands(t *testing.T) {
 		"farm -works sidekiq,get -proxies 2 -clients 2 -duration 100ms": {"direct: CPU µs, busiest follower",
 			"2 proxies: rate ÷ direct", "2 proxies: CPU µs, proxies"},
 		"hits -works idle -duration 1ms": {hitsFigure, loginsFigure, "keys at the end"},
+		"keys -keys 50000 -lengths 60":   {"*:7777:*: CPU µs, leader or only server"},
 		"messages -subscribers 2 -idle 2": {"fan-out to 2: messages per second", "fan-out to 2: CPU µs, proxies",
 			"LPUSH to BRPOP, ms", "no clients: % of a core"},
 		"queues -backlog 20 -duration 100ms": {"jobs per second", "job: CPU µs, busiest follower"},

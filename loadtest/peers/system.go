@@ -57,6 +57,17 @@ func (l *lab) startNodes(b build, count int, flags ...string) *system {
 	return s
 }
 
+// startStandalone starts one standalone node of each build, with a Redis port and the given flags.
+func (l *lab) startStandalone(flags ...string) (systems []*system) {
+	for _, b := range l.builds {
+		at := l.freeAddress()
+		s := l.startNodes(b, 1, append([]string{"-redis", "IP:" + at, "-timeout", "1m"}, flags...)...)
+		s.producers, s.consumers = at, at
+		systems = append(systems, s)
+	}
+	return systems
+}
+
 // leader waits until the nodes have a leader, and returns it.
 func (s *system) leader() *procs.Server {
 	ctx, cancel := context.WithTimeout(s.ctx, stepTimeout)
@@ -115,10 +126,16 @@ func (l *lab) startRedis(flags ...string) []*system {
 	if !l.installed("redis-server", redisPackage) {
 		return nil
 	}
-	p, at := l.startOther("redis-server", redisFlags("--appendonly", "yes", "--appendfsync", "always"), flags...)
-	s := &system{lab: l, name: "Redis", servers: []*procs.Process{p}, producers: at, consumers: at}
+	durable := []string{"--appendonly", "yes", "--appendfsync", "always"}
+	return []*system{l.startSingle("Redis", "redis-server", append(durable, flags...)...)}
+}
+
+// startSingle starts one server of a program that takes the flags of Redis, as the system with the given name.
+func (l *lab) startSingle(name, program string, flags ...string) *system {
+	p, at := l.startOther(program, redisFlags(flags...))
+	s := &system{lab: l, name: name, servers: []*procs.Process{p}, producers: at, consumers: at}
 	s.awaitWrites()
-	return []*system{s}
+	return s
 }
 
 // awaitWrites waits until both Redis addresses of s accept writes to collections.

@@ -1,6 +1,9 @@
 package wait
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // A Mutex is a lock that may be held while waiting for a timer or for another node. The zero value is unlocked.
 //
@@ -14,6 +17,16 @@ type Mutex struct {
 
 // Lock blocks until it holds m. Waiting goroutines get the lock in the order in which they arrived.
 func (m *Mutex) Lock() { m.channel() <- struct{}{} }
+
+// LockContext is like Lock, but gives up when ctx is done. It reports whether it holds m.
+func (m *Mutex) LockContext(ctx context.Context) bool {
+	select {
+	case m.channel() <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
 
 // TryLock locks m if that is possible without waiting, and reports whether it did.
 func (m *Mutex) TryLock() bool {
