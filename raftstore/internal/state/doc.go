@@ -35,8 +35,8 @@
 //
 // One log entry can empty or replace a namespace of any size. The items of a namespace share a generation number, the
 // upper bits of their sequence numbers, and the entry switches the namespace to another generation (space.go). Items of
-// retired generations are invisible and are deleted incrementally. A restore stages its items in separate generations
-// until all have arrived (replace.go).
+// retired generations are invisible and are deleted incrementally (sweep.go). A restore stages its items in separate
+// generations until all have arrived (replace.go).
 //
 // # Eviction
 //
