@@ -201,3 +201,37 @@ func TestRefusalWithoutMemory(t *testing.T) {
 		t.Errorf("got %d stored records, want 0", m.Len())
 	}
 }
+
+// TestWatchedKeysAreChargedOnce checks that only distinct keys can use up the memory for watched keys.
+func TestWatchedKeysAreChargedOnce(t *testing.T) {
+	withBudget(t, resp.Limits{}, func(t *testing.T, b *budget.Budget, addr string) {
+		c := fronttest.Dial(t, addr)
+		defer c.Close()
+		defer exhaust(t, b.Requests)() // The connection is left with its allowance.
+		// watch sends WATCH for keys that take more than half of the allowance.
+		watch := func(group string) (lastReply string) {
+			for i := range 8 {
+				keys := []string{"WATCH"}
+				for k := range 10 {
+					keys = append(keys, fmt.Sprintf("%s%0240d", group, 10*i+k))
+				}
+				c.Send(command(keys...))
+				lastReply = c.Line()
+			}
+			return lastReply
+		}
+		for range 5 {
+			if got := watch("a"); got != "+OK" {
+				t.Fatalf("watching the same keys again: got %q", got)
+			}
+		}
+		if got := watch("b"); !strings.HasPrefix(got, "-OVERLOADED") {
+			t.Errorf("watching further keys: got %q", got)
+		}
+		c.Send("UNWATCH\r\n")
+		c.Want("+OK\r\n")
+		if got := watch("b"); got != "+OK" {
+			t.Errorf("after UNWATCH: got %q", got)
+		}
+	})
+}
