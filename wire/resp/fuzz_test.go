@@ -34,6 +34,7 @@ func skipReply(b []byte) (rest []byte) {
 	case '+', '-', ',', '#':
 		return rest
 	case ':', '_':
+		_, err := strconv.ParseInt(string(head[1:]), 10, 64)
 		if head[0] == ':' && err == nil || len(head) == 1 {
 			return rest
 		}

@@ -183,9 +183,9 @@ func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 		} else if s.IsPaged() {
 			size += s.Size()
 		}
-	}
-	if size > MaxReply {
-		return nil, tooMuch
+		if size > MaxReply { // The sum of all sets could overflow on a 32-bit system.
+			return nil, tooMuch
+		}
 	}
 	return sets, c.Reserve(cost)
 }

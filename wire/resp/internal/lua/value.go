@@ -125,10 +125,10 @@ const whitespace = " \t\n\v\f\r"
 // parseNumber parses a decimal or hexadecimal number, ignoring surrounding white space, and reports whether s is valid.
 func parseNumber(s string) (float64, bool) {
 	if len(s) > 0 && len(s) < 16 { // fast path for short decimal integers
-		n, plain := 0, true
+		n, plain := int64(0), true
 		for i := 0; i < len(s) && plain; i++ {
 			plain = s[i] >= '0' && s[i] <= '9'
-			n = n*10 + int(s[i]-'0')
+			n = n*10 + int64(s[i]-'0')
 		}
 		if plain {
 			return float64(n), true

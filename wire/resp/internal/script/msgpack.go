@@ -199,7 +199,7 @@ func unpackAll(t *lua.Thread, args []lua.Value, limit, offset int) []lua.Value {
 }
 
 func (u *unpacker) take(n int) string {
-	if n < 0 || n > len(u.rest) {
+	if n > len(u.rest) {
 		u.t.Fail("Missing bytes in input.")
 	}
 	s := u.rest[:n]
@@ -214,6 +214,9 @@ func (u *unpacker) integer(size int) (n uint64) {
 	}
 	return n
 }
+
+// length reads a length of size bytes. On a 32-bit system, it clamps the length, which then exceeds any input.
+func (u *unpacker) length(size int) int { return int(min(u.integer(size), math.MaxInt)) }
 
 func (u *unpacker) string(n int) lua.Value { return u.t.Substring(u.take(n)) }
 
@@ -244,13 +247,13 @@ func (u *unpacker) value() lua.Value {
 		size := 1 << (c - 0xd0)
 		return float64(int64(u.integer(size)<<(64-8*size)) >> (64 - 8*size))
 	case c == 0xd9:
-		return u.string(int(u.integer(1)))
+		return u.string(u.length(1))
 	case c == 0xda, c == 0xdb:
-		return u.string(int(u.integer(2 << (c - 0xda))))
+		return u.string(u.length(2 << (c - 0xda)))
 	case c == 0xdc, c == 0xdd:
-		return u.list(int(u.integer(2 << (c - 0xdc))))
+		return u.list(u.length(2 << (c - 0xdc)))
 	case c == 0xde, c == 0xdf:
-		return u.pairs(int(u.integer(2 << (c - 0xde))))
+		return u.pairs(u.length(2 << (c - 0xde)))
 	}
 	u.t.Fail("Bad data format in input.")
 	return nil
