@@ -174,6 +174,7 @@ func TestDeepNesting(t *testing.T) {
 		"return pcall(cmsgpack.unpack, ('\\145'):rep(1e6))",
 		"return pcall(cmsgpack.unpack, '\\221\\255\\255\\255\\255')",
 		"return pcall(cmsgpack.unpack, '\\219\\255\\255\\255\\255')",
+		"return pcall(struct.size, 'c4294967297')",
 	} {
 		if got := run(t, r, "local function f() "+text+" end return {not f()}", ""); got != "*1\r\n:1\r\n" {
 			t.Errorf("%s: got %q, want pcall to fail", text, got)

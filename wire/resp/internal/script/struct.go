@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/distcache/distcache/wire/resp/internal/lua"
@@ -38,11 +39,9 @@ func (l *layout) count(defaultValue int) int {
 	if digits == 0 {
 		return defaultValue
 	}
-	n := 0
-	for _, c := range []byte(l.format[:digits]) {
-		if n = n*10 + int(c-'0'); n > maxItem {
-			l.t.Fail("integral size overflow")
-		}
+	n, err := strconv.Atoi(l.format[:digits])
+	if err != nil || n > maxItem {
+		l.t.Fail("integral size overflow")
 	}
 	l.format = l.format[digits:]
 	return n
