@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire/client/tlsresume"
@@ -164,6 +165,25 @@ func TestSessionsAreShared(t *testing.T) {
 			if resumed, _ := b.visit(t, there); resumed != c.resumes {
 				t.Errorf("%s: without the store, with keys %v, resumed %v", name, c.sessions.Keys != nil, resumed)
 			}
+		}
+	}
+}
+
+// TestFlushRevokesSessions checks the guide's way to revoke the sessions of Go servers.
+func TestFlushRevokesSessions(t *testing.T) {
+	t.Parallel()
+	node := testcluster.Start(t, 1).Leader()
+	sessions := &tlsresume.Sessions{Store: node.Store, Budget: testutil.Timeout}
+	cfg := sessions.Config(&tls.Config{Certificates: []tls.Certificate{certificate(t)}})
+	at := serve(t, tls.NewListener(testutil.Listen(t, "tcp"), cfg))
+	for name, version := range versions {
+		b := newBrowser(version)
+		b.visit(t, at)
+		before, _ := b.visit(t, at)
+		_, err := node.FlushSessions(t.Context())
+		testutil.OK(t, err)
+		if after, _ := b.visit(t, at); !before || after {
+			t.Errorf("%s: resumed before the flush: %t, and after it: %t", name, before, after)
 		}
 	}
 }
