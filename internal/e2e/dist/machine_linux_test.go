@@ -15,8 +15,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A machine is a sandbox in which a test can install packages. It has an overlay of the host's file system and its own
-// network namespace, but shares the host's process namespace.
+// A machine is a sandbox in which a test can install packages. It has an overlay of the host's file system, an empty
+// /tmp and its own network namespace, but shares the host's process namespace.
 type machine struct {
 	t      *testing.T
 	root   string
@@ -30,6 +30,7 @@ const mountScript = `set -e
 mount -t tmpfs none "$1"
 mkdir "$1/upper" "$1/work" "$1/root"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/root"
+mount -t tmpfs none "$1/root/tmp"
 mount -t proc none "$1/root/proc"
 mount --bind /dev "$1/root/dev"
 echo mounted
