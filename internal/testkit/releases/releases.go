@@ -31,6 +31,7 @@ var All = []Release{
 	{"0.9.0", "94437593"},
 	{"0.10.0", "37d004d0"},
 	{"0.11.0", "2d4318ff"},
+	{"0.12.0", "655816cf"},
 }
 
 // First returns the oldest release.
