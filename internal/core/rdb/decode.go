@@ -73,16 +73,13 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 		return 0, nil, ErrChecksum
 	}
 	version := binary.LittleEndian.Uint16(payload[size:])
-	if version > newestVersion && version != valkeyVersion {
-		return 0, nil, UnsupportedError("RDB version " + strconv.Itoa(int(version)))
-	}
 	// Let decompression produce up to twice maxBytes, because Redis's encoding of a value may be larger than
 	// distcache's.
 	q := &quota{left: 2 * maxBytes, reserve: reserve, factor: memoryFactor(payload[0])}
 	if err := reserve(q.factor * size); err != nil {
 		return 0, nil, err
 	}
-	r := &reader{b: payload[1:size:size], quota: q, version: version}
+	r := &reader{b: payload[1:size:size], quota: q, isValkey: version >= valkeyVersion}
 	kind, value := r.value(payload[0])
 	isEmptyCollection := kind != wire.TypeString && len(value) == 0
 	switch {
@@ -91,9 +88,18 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 	case q.left < 0 || len(value) > maxBytes:
 		return 0, nil, ErrTooLarge
 	case r.corrupt, len(r.b) > 0, isEmptyCollection, !isValid(kind, value):
-		return 0, nil, ErrFormat
+		return 0, nil, unreadableError(version)
 	}
 	return kind, value, nil
+}
+
+// unreadableError returns the error for a payload of the given RDB version that has a valid checksum, but cannot be
+// decoded. A new version alone is no error, because versions add type codes and keep the existing encodings.
+func unreadableError(version uint16) error {
+	if version <= newestVersion || version == valkeyVersion {
+		return ErrFormat
+	}
+	return UnsupportedError("a new encoding of RDB version " + strconv.Itoa(int(version)))
 }
 
 // A quota protects against decompression bombs. It limits the number of bytes to which one DUMP payload may expand
@@ -148,8 +154,8 @@ func isValid(kind wire.Type, value []byte) bool {
 type reader struct {
 	b []byte
 	*quota
-	version uint16 // RDB version of the payload
-	corrupt bool
+	isValkey bool // isValkey is true if the payload uses the type codes of Valkey 9 or later.
+	corrupt  bool
 }
 
 func (r *reader) value(kind byte) (wire.Type, []byte) {
@@ -188,7 +194,7 @@ func (r *reader) value(kind byte) (wire.Type, []byte) {
 	case stream5, stream7, stream72:
 		return wire.TypeStream, r.stream(kind)
 	case stream86, stream88:
-		r.corrupt = r.version == valkeyVersion
+		r.corrupt = r.isValkey
 		return wire.TypeStream, r.stream(kind)
 	case module:
 		r.refuse(errModule)

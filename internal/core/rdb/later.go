@@ -32,14 +32,14 @@ func (r *reader) refuse(feature UnsupportedError) {
 // laterValue reads a hash in an encoding that was added after Redis 7.2, and refuses the other data types added since.
 // Redis and Valkey assign these type codes independently.
 func (r *reader) laterValue(kind byte) []byte {
-	switch isValkey := r.version == valkeyVersion; {
-	case isValkey && kind == valkeyExpiringHash, !isValkey && kind == expiringHash:
+	switch {
+	case r.isValkey && kind == valkeyExpiringHash, !r.isValkey && kind == expiringHash:
 		return r.expiringHash(kind)
-	case !isValkey && kind == expiringPackedHash:
+	case !r.isValkey && kind == expiringPackedHash:
 		return r.expiringPackedHash()
-	case !isValkey && kind == array:
+	case !r.isValkey && kind == array:
 		r.refuse(errArray)
-	case !isValkey && kind == keyMetadata:
+	case !r.isValkey && kind == keyMetadata:
 		r.refuse(errKeyMetadata)
 	}
 	r.corrupt = true
