@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,7 +62,13 @@ func TestRedisServersAreVerified(t *testing.T) {
 		expectRedisFailure(t, "cannot connect to the target", "compare", plain, at, "-target-certs", otherCerts)
 	}
 	expectRedisFailure(t, "TLS:HOST:PORT", "compare", redis, plain, "-target-certs", redisCerts)
-	expectRedisFailure(t, "ca.pem", "compare", redis, plain, "-source-certs", t.TempDir())
+	testutil.OK(t, os.Remove(tlsconf.Dir(otherCerts).Key))
+	for _, dir := range []string{t.TempDir(), t.TempDir() + "/missing", otherCerts} {
+		said := expectRedisFailure(t, "--cacert", "compare", redis, plain, "-source-certs", dir)
+		if strings.Contains(said, "certs new") {
+			t.Errorf("the advice is about distcache's CA: %s", said)
+		}
+	}
 
 	testutil.OK(t, os.Remove(tlsconf.Dir(redisCerts).Cert))
 	mustRun(t, "redis", "compare", redis, plain, "-source-certs", redisCerts)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
@@ -101,4 +102,14 @@ func TestCopyOntoItselfIsRefused(t *testing.T) {
 	server := startRedis(t)
 	job := Job{Source: server, Target: server}
 	expectError(t, "the same server", job.Copy)
+}
+
+func TestForbiddenDatabaseIsNamed(t *testing.T) {
+	job := Job{Source: startDistcache(t), Target: startRedis(t)}
+	execute(t, job.Target, "ACL SETUSER default -dbsize")
+	err := job.CheckEmpty()
+	advised, ok := errors.AsType[*config.HintError](err)
+	if !ok || !strings.Contains(err.Error(), "database 0") || !strings.Contains(advised.Hint, "-db") {
+		t.Errorf("got %v, want an error that names the database, with advice about -db", err)
+	}
 }

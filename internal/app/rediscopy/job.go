@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 // maxDatabases limits the search for a server's last database.
@@ -40,6 +42,10 @@ func (j *Job) usedDatabases(c *Conn) ([]int, error) {
 			return nil, err
 		}
 		size, err := c.do("DBSIZE")
+		if isRefusal(err, "NOPERM") {
+			return nil, config.Hint(fmt.Errorf("database %d: %w", db, err),
+				"If access rules limit this client to some databases, list only those with -db.")
+		}
 		if err != nil {
 			return nil, err
 		}
