@@ -2,6 +2,8 @@ package tlsconf
 
 import (
 	"encoding/pem"
+	"errors"
+	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -109,5 +111,28 @@ func TestRemedyForUnreadableFiles(t *testing.T) {
 	_, err := Load(f, slog.New(slog.DiscardHandler))
 	if want := `"chown -R ` + UserName(0) + " " + dir + `"`; !strings.Contains(Remedy(err), want) {
 		t.Errorf("error %v has remedy %q, want %s", err, Remedy(err), want)
+	}
+}
+
+// TestRemedyKeepsTheServicesKey checks the advice for root, and for an operator, who validate a service's settings.
+func TestRemedyKeepsTheServicesKey(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("changing a file's owner requires root")
+	}
+	const service, operator = 65534, 65533
+	f := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+	f.Dir, f.User = filepath.Dir(f.Key), operator
+	denied := &fs.PathError{Path: f.Key, Err: fs.ErrPermission}
+	for owner, want := range map[int]bool{service: true, operator: false, 0: false} {
+		testutil.OK(t, errors.Join(os.Chown(f.Key, owner, -1), os.Chown(f.Dir, owner, -1)))
+		failures := []error{ExplainOpenError(denied, f.Key, operator), f.adviseOwningDir(denied)}
+		if owner == service {
+			failures = append(failures, CheckPrivate(f.Key, "a private key", 0))
+		}
+		for _, err := range failures {
+			if strings.Contains(Remedy(err), "runuser -u "+UserName(owner)) != want {
+				t.Errorf("user %d owns the key: error %v has the remedy %q", owner, err, Remedy(err))
+			}
+		}
 	}
 }

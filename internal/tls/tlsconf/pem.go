@@ -59,10 +59,14 @@ func ReadBundle(path string, uid int, warn func(message string)) ([]byte, error)
 	return text, nil
 }
 
-// These patterns match the first and last line of a certificate, even if the line is damaged, but not a comment.
+// beforeMarker matches what precedes BEGIN or END in a PEM line, even if the line is damaged: either no letters, or any
+// text and then dashes. It matches neither a comment, nor the start of a line such as "name: FRONTEND CERTIFICATE".
+const beforeMarker = `^([^#\pL]*|[^#]*\p{Pd}{2} *)`
+
+// These patterns match the first and last line of a certificate.
 var (
-	certificateBegin = regexp.MustCompile(`^[^#]*BEGIN (\w+ )?CERTIFICATE[^ ]`)
-	certificateEnd   = regexp.MustCompile(`^[^#]*END (\w+ )?CERTIFICATE[^ ]`)
+	certificateBegin = regexp.MustCompile(beforeMarker + `BEGIN (TRUSTED |X509 )?CERTIFICATE[^ ]`)
+	certificateEnd   = regexp.MustCompile(beforeMarker + `END (TRUSTED |X509 )?CERTIFICATE[^ ]`)
 )
 
 // certificateBlocks returns the parts of text that are meant as certificates, including parts that lack their first or
