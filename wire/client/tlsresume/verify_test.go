@@ -33,6 +33,7 @@ func TestResumedClientsAreVerified(t *testing.T) {
 	} {
 		for name, version := range versions {
 			t.Run(mechanism+"/"+name, func(t *testing.T) { checkResumedClients(t, share, version) })
+			t.Run(mechanism+"/"+name+"/revoked", func(t *testing.T) { checkRevokedClient(t, share, version) })
 		}
 	}
 }
@@ -74,6 +75,39 @@ func checkResumedClients(t *testing.T, share func(*tls.Config) *tls.Config, vers
 		testutil.OK(t, err)
 		if resumed, err := handshake(t, client, share(c.second)); !resumed || err != c.want {
 			t.Errorf("%s: resumed: %t, error: %v; want true, %v", name, resumed, err, c.want)
+		}
+	}
+}
+
+// checkRevokedClient revokes the certificate of a client's session. With a new certificate, the client may be refused
+// only once.
+func checkRevokedClient(t *testing.T, share func(*tls.Config) *tls.Config, version uint16) {
+	old, renewed := []tls.Certificate{certificate(t)}, []tls.Certificate{certificate(t)}
+	before := &tls.Config{Certificates: old, ClientAuth: tls.RequireAnyClientCert}
+	after := before.Clone()
+	errRevoked := errors.New("revoked")
+	after.VerifyPeerCertificate = func(raw [][]byte, _ [][]*x509.Certificate) error {
+		if bytes.Equal(raw[0], old[0].Certificate[0]) {
+			return errRevoked
+		}
+		return nil
+	}
+	for name, c := range map[string]struct {
+		identity []tls.Certificate
+		want     []error
+	}{
+		"old":     {old, []error{errRevoked, errRevoked, errRevoked}},
+		"renewed": {renewed, []error{errRevoked, nil, nil}},
+	} {
+		client := &tls.Config{Certificates: old, ServerName: "test", InsecureSkipVerify: true, MaxVersion: version,
+			ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+		_, err := handshake(t, client, share(before))
+		testutil.OK(t, err)
+		client.Certificates = c.identity
+		for i, want := range c.want {
+			if _, err := handshake(t, client, share(after)); err != want {
+				t.Errorf("handshake %d with the %s certificate: got %v, want %v", i, name, err, want)
+			}
 		}
 	}
 }
