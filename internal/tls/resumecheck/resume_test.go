@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -251,6 +252,43 @@ func TestSessionCacheWithTLS13(t *testing.T) {
 		got := resumptionCauses(t, serve(t, key, withCache(&shared)), serve(t, key, c.second))[Ticket13]
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// roundRobin makes a server use the next of caches for each connection. A nil cache fails the handshake.
+func roundRobin(caches ...*sync.Map) func(*tls.Config) {
+	var connections atomic.Int32
+	return func(c *tls.Config) {
+		c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			cache := caches[int(connections.Add(1)-1)%len(caches)]
+			if cache == nil {
+				return nil, errors.New("this backend is broken")
+			}
+			backend := c.Clone()
+			withCache(cache)(backend)
+			return backend, nil
+		}
+	}
+}
+
+func TestLoadBalancer(t *testing.T) {
+	t.Parallel()
+	a, b := new(sync.Map), new(sync.Map)
+	for name, c := range map[string]struct {
+		caches []*sync.Map
+		cause  string
+	}{
+		"shared":                     {[]*sync.Map{a, a}, ""},
+		"separate":                   {[]*sync.Map{a, b}, OwnNotResumed},
+		"only the first offer fails": {[]*sync.Map{a, b, a, a}, ""},
+		"the second handshake fails": {[]*sync.Map{a, b, nil}, "no handshake"},
+	} {
+		s := serve(t, &[32]byte{1}, roundRobin(c.caches...))
+		r, err := checkPair(t.Context(), Ticket13, s, s)
+		testutil.OK(t, err)
+		if r.Resumed != (c.cause == "") || !strings.HasPrefix(r.Cause, c.cause) || !r.began {
+			t.Errorf("%s: got %+v, want the cause %q", name, r, c.cause)
 		}
 	}
 }
