@@ -192,7 +192,7 @@ func olderRings(s raftstore.Status) string {
 	case s.OlderSessions+s.OlderRecords > 0:
 		return fmt.Sprintf("needed by %d sessions and %d records", s.OlderSessions, s.OlderRecords)
 	case len(rings) > 1 && !s.SealCommon:
-		return "needed until all members are reachable and have the current ring"
+		return "needed until all members are reachable and prefer the current ring"
 	case len(rings) > 1:
 		return "not needed: they can be dropped"
 	}

@@ -58,6 +58,21 @@ func (r ringSet) compatible(other ringSet) bool {
 	return len(r) == 0 && len(other) == 0 || slices.ContainsFunc(r, other.has)
 }
 
+// newestSharedWith returns the newest ring of r that other has too, or "" if there is none.
+func (r ringSet) newestSharedWith(other ringSet) string {
+	for _, ring := range slices.Backward(r) {
+		if other.has(ring) {
+			return ring
+		}
+	}
+	return ""
+}
+
+// disagreesWith reports whether two nodes prefer different ones of the rings that both have.
+func (r ringSet) disagreesWith(other ringSet) bool {
+	return r.newestSharedWith(other) != other.newestSharedWith(r)
+}
+
 // idOf returns the ID part of a key ring name of the form ID:FINGERPRINT.
 func idOf(ring string) string {
 	id, _, _ := strings.Cut(ring, ":")
@@ -114,6 +129,26 @@ func describeMismatch(a string, aHas ringSet, b string, bHas ringSet) string {
 	}
 	return fmt.Sprintf("%s has a different seal key than %s, so neither can decrypt the other's data: "+
 		"both need the same key file", b, a)
+}
+
+// describeDifference explains how the key file of the member m differs from that of the node self, which has the rings
+// own. It returns "" if m needs no other file.
+func describeDifference(self string, own ringSet, m member) string {
+	if why := describeMismatch(self, own, m.name, m.rings); why != "" {
+		return why
+	}
+	if own.disagreesWith(m.rings) {
+		return fmt.Sprintf("%s prefers the ring %s, but %s prefers %s: give all nodes the key file whose last ring "+
+			"should encrypt, and send SIGHUP or restart them",
+			m.name, idOf(m.rings.newestSharedWith(own)), self, idOf(own.newestSharedWith(m.rings)))
+	}
+	for _, ring := range own {
+		if !m.rings.has(ring) {
+			return fmt.Sprintf("%s does not have the ring %s of the seal key: it needs a copy of the key file",
+				m.name, idOf(ring))
+		}
+	}
+	return ""
 }
 
 // CheckCompatible returns an error, and logs a warning, if the named node's key rings are incompatible with this

@@ -98,3 +98,16 @@ func TestOversizedRingListIsIgnored(t *testing.T) {
 		t.Errorf("the oversized ring list of %s was not ignored", in)
 	}
 }
+
+// TestDisagreement checks that only another order of the rings counts, and no step of a rotation or merge.
+func TestDisagreement(t *testing.T) {
+	for files, want := range map[string]bool{
+		"a b,b a": true, "a b,b a c": true, "a b c,b a c": false,
+		"a,a b": false, "a b,b": false, "a,b": false, "a,": false, ",": false,
+	} {
+		one, other, _ := strings.Cut(files, ",")
+		if got := parseRings(one).disagreesWith(parseRings(other)); got != want {
+			t.Errorf("%q and %q: got %t, want %t", one, other, got, want)
+		}
+	}
+}

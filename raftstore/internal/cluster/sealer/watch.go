@@ -27,6 +27,8 @@ type decision struct {
 	keyless bool   // keyless is set if a member has no encryption key.
 	clean   bool   // clean is set if no member has plaintext session data in its files.
 	trouble string // trouble describes any problems with the members' keys.
+	// disputed is set if another member's key file prefers another ring. It affects only the status.
+	disputed bool
 	// compared is set unless the decision was made at startup, without a poll.
 	compared bool
 	wrongKey string // wrongKey says why this node's key is the wrong one, or is ""; see wrongkey.go.
@@ -87,6 +89,7 @@ func (w *watcher) Observe(all probe.Results) {
 	early := s.earlyRings()
 	d := decision{keyless: v.keyless, clean: v.clean(), trouble: s.problems(&v, own, early)}
 	d.compared, d.wrongKey = true, v.wrongKey(s.Name, own, items)
+	d.disputed = slices.ContainsFunc(v.responded, func(m member) bool { return own.disagreesWith(m.rings) })
 	n.Health.SetWrongKey(d.wrongKey != "" || v.majorityRingHolder(own) != "")
 	if ring := v.choose(own, early); ring != "" {
 		id, err := s.use(idOf(ring))
@@ -137,18 +140,14 @@ func (w *watcher) collectKeys(self serverid.ID, all probe.Results, now time.Time
 	return v
 }
 
-// problems describes which members have incompatible keys, which members lack a key ring, and which rings are not valid
-// yet. It logs each problem when it changes.
+// problems describes which members need another key file, and which rings are not valid yet. It logs each problem when
+// it changes.
 func (s *Sealer) problems(v *memberKeys, own, early ringSet) string {
 	var all []string
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range v.responded {
-		why := describeMismatch(s.Name, own, m.name, m.rings)
-		if i := slices.IndexFunc(own, func(r string) bool { return !m.rings.has(r) }); why == "" && i >= 0 {
-			why = m.name + " does not have the ring " + idOf(own[i]) +
-				" of the seal key: it needs a copy of the key file"
-		}
+		why := describeDifference(s.Name, own, m)
 		if why != "" {
 			all = append(all, why)
 		}

@@ -48,7 +48,7 @@ func TestReplacedFileIsReportedForTenMinutes(t *testing.T) {
 			0: true, 10 * time.Minute: true, 11 * time.Minute: false, -time.Hour: false,
 		} {
 			var s Sealer
-			s.writtenBack.Store(new(time.Now().Add(-age)))
+			s.replacedAt.Store(new(time.Now().Add(-age)))
 			if got := s.describeReplacedFile(); (got != "") != want {
 				t.Errorf("after %v: got %q", age, got)
 			}
