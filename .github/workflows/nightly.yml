@@ -27,6 +27,8 @@ jobs:
           - {name: attack, run: make attack}
           - {name: limits, run: make limits}
           - {name: job-queues, run: make interop} # includes TestJobQueues
+          - {name: newest-npm, run: make interop NPM_TAG=latest, node: current}
+          - {name: govulncheck, run: make vulncheck}
           - {name: dist-check, run: make dist-check}
           - {name: kube-check, run: make kube-check, minutes: 150}
           - {name: powercut, run: make powercut, minutes: 240, apt: qemu-system-x86 busybox linux-image-cloud-amd64}
@@ -49,7 +51,8 @@ jobs:
           check-latest: true
       - uses: actions/setup-node@v4
         with:
-          node-version: 20 # Debian has Node.js 18, which is too old for some libraries of "make interop"
+          # Debian has Node.js 18, which is too old for some libraries of "make interop".
+          node-version: ${{ matrix.node || 20 }}
       - name: Let tests run programs from /dev/shm, which Docker mounts with noexec
         run: mount -o remount,exec /dev/shm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

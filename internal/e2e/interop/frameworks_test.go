@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"github.com/distcache/distcache/internal/testkit/npm"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -88,6 +88,10 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
+// importInstalled is a module with which scripts load an ES module, such as connect-redis 11. Their own "import" would
+// not find the installed modules, because it ignores NODE_PATH.
+const importInstalled = "module.exports = name => import(name);"
+
 // moduleDirs maps each list of npm modules that has been installed to its directory.
 var moduleDirs sync.Map
 
@@ -105,12 +109,11 @@ func (w *framework) installModules(t, skipped *testing.T) {
 	var err error
 	w.moduleDir, err = os.MkdirTemp(scratch, "npm")
 	testutil.OK(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", w.moduleDir}, w.modules...)
-	if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
-		testutil.Missing(skipped, "npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
+	if err := npm.Install(t.Context(), w.moduleDir, w.modules); err != nil {
+		testutil.Missing(skipped, "%v", err)
 	}
+	loader := filepath.Join(w.moduleDir, "node_modules", "import-installed.js")
+	testutil.OK(t, os.WriteFile(loader, []byte(importInstalled), 0o644))
 	moduleDirs.Store(list, w.moduleDir)
 }
 

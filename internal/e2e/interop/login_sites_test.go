@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -69,7 +70,7 @@ func loginSites() []loginSite {
 		{name: "Laravel", needs: []string{"php", doc + "php-redis", "/usr/share/php/Illuminate/Redis"},
 			guideFiles: []string{".env"}, server: phpServer("laravel_site.php")},
 		{name: "Express", needs: []string{"node", "npm"}, awaitsProxy: true,
-			guideFiles: []string{"logins.js"}, server: expressServer,
+			guideFiles: []string{"logins.mjs"}, server: expressServer,
 			edits: []string{"// Keep your other options", ownExpressSettings + " //"}},
 	}
 }
@@ -118,6 +119,9 @@ func (s loginSite) start(t *testing.T, dir string, at endpoints, env ...string) 
 	listen := freeAddress(t)
 	for _, name := range s.guideFiles {
 		saveGuideBlock(t, " "+name, filepath.Join(dir, name), at, s.edits...)
+	}
+	if slices.Contains(s.needs, "npm") { // An ES module finds its imports only in or above its own directory.
+		testutil.OK(t, os.Symlink(installExpress(t), filepath.Join(dir, "node_modules")))
 	}
 	server := s.server(t, listen, at)
 	server.Name = s.name

@@ -3,11 +3,13 @@ package interop
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,7 +19,7 @@ import (
 )
 
 // The script of a Sentinel client takes a key and the Redis ports of the nodes, which it uses as its Sentinels with
-// default settings. It sends the password in $REDIS_PASSWORD to the master, but none to the Sentinels.
+// default settings. It sends the password in $REDIS_PASSWORD to the master, but normally none to the Sentinels.
 // It adds the numbers 0, 1, 2 and so on to the set at that key until it is killed, and prints each number whose write
 // was acknowledged. After an error it continues with the next number.
 
@@ -61,29 +63,60 @@ func TestSentinel(t *testing.T) {
 			w.awaitWrites(t)
 			w.stop()
 			t.Logf("%s: %d writes acknowledged, longest pause %v", name, len(w.acked), w.longestPause(killed))
-			conn, err := workload.Dial(survivor, testutil.Timeout)
-			testutil.OK(t, err)
-			defer conn.Close()
-			_, err = conn.Do("AUTH", sentinelPassword)
-			testutil.OK(t, err)
-			for _, a := range w.acked {
-				if reply, err := conn.Do("SISMEMBER", name, a.number); reply != "1" {
-					t.Fatalf("the acknowledged write %s is lost: SISMEMBER returns %q, %v", a.number, reply, err)
-				}
-			}
+			w.wantNoLoss(t, survivor, "0", name)
 		})
 	}
+}
+
+// TestSentinelWithHungLeader freezes the leader while node-redis writes under an access rule that allows no channel.
+// The client's connection stays open, so only Sentinel's events can make it switch.
+func TestSentinelWithHungLeader(t *testing.T) {
+	client := script("sentinel_node_redis.js", "node", "npm")
+	client.modules = []string{"redis@6.4.0"}
+	needs(t, client.needs...)
+	t.Parallel()
+	client.installModules(t, t)
+	f, addresses := newSentinelCluster(t, "-listener-name", "shop")
+	f.admin(t, "access", "allow", "shop", "-db", "1")
+	leader := f.waitForLeader(t)
+	// The client gets its events from one Sentinel, which must not hang too.
+	follower := addresses[f.nodes.Without(leader)[0]]
+	conn := dialWithPassword(t, follower)
+	testutil.Eventually(t, "the follower enforces the rule", func() bool {
+		_, err := conn.Do("GET", "in database 0")
+		return strings.Contains(fmt.Sprint(err), "NOPERM")
+	})
+	w := client.startSentinelWriter(t, "node-redis", []string{port(follower)})
+	w.awaitWrites(t)
+
+	frozen := time.Now()
+	testutil.OK(t, leader.Signal(syscall.SIGSTOP))
+	w.awaitWrites(t)
+	w.stop()
+	t.Logf("%d writes acknowledged, longest pause %v", len(w.acked), w.longestPause(frozen))
+	w.wantNoLoss(t, follower, "1", "node-redis")
+	leader.Kill()
+}
+
+// dialWithPassword logs in to a Redis port of a cluster from newSentinelCluster.
+func dialWithPassword(t *testing.T, address string) *workload.Conn {
+	conn, err := workload.Dial(address, testutil.Timeout)
+	testutil.OK(t, err)
+	t.Cleanup(func() { conn.Close() })
+	_, err = conn.Do("AUTH", sentinelPassword)
+	testutil.OK(t, err)
+	return conn
 }
 
 // sentinelPassword is the password of the nodes' Redis ports.
 const sentinelPassword = "only-for-this-test"
 
 // newSentinelCluster starts three nodes that have Redis ports, and returns the address of each node's Redis port.
-func newSentinelCluster(t *testing.T) (*testCluster, map[*procs.Server]string) {
+func newSentinelCluster(t *testing.T, flags ...string) (*testCluster, map[*procs.Server]string) {
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	passwordFile := filepath.Join(t.TempDir(), "password")
 	testutil.OK(t, os.WriteFile(passwordFile, []byte(sentinelPassword), 0o600))
-	nodes, err := procs.NewCluster(cfg, 3)
+	nodes, err := procs.NewCluster(cfg, 3, flags...)
 	testutil.OK(t, err)
 	nodes.KillOnCleanup(t)
 	addresses := make(map[*procs.Server]string)
@@ -148,6 +181,19 @@ func (w *sentinelWriter) awaitWrites(t *testing.T) {
 	}
 	want := count() + 10
 	testutil.Eventually(t, "the client writes", func() bool { return count() >= want })
+}
+
+// wantNoLoss checks that the node at address has all acknowledged writes under key in the database db. The script must
+// have been stopped.
+func (w *sentinelWriter) wantNoLoss(t *testing.T, address, db, key string) {
+	conn := dialWithPassword(t, address)
+	_, err := conn.Do("SELECT", db)
+	testutil.OK(t, err)
+	for _, a := range w.acked {
+		if reply, err := conn.Do("SISMEMBER", key, a.number); reply != "1" {
+			t.Fatalf("the acknowledged write %s is lost: SISMEMBER returns %q, %v", a.number, reply, err)
+		}
+	}
 }
 
 // longestPause returns the longest time between two acknowledgments that ended after the given time. The script must

@@ -148,9 +148,9 @@ func fpmSite(t *testing.T, at endpoints, flags ...string) ([]instance, []*sitePa
 
 // installExpress installs Express and its Redis session store, and returns the directory of the modules.
 func installExpress(t *testing.T) string {
-	npm := framework{modules: []string{"express@5.1.0", "express-session@1.19.0", "connect-redis@9.0.0", "redis@6.4.0"}}
-	npm.installModules(t, t)
-	return filepath.Join(npm.moduleDir, "node_modules")
+	w := framework{modules: []string{"express@5.1.0", "express-session@1.19.0", "connect-redis@9.0.0", "redis@6.4.0"}}
+	w.installModules(t, t)
+	return filepath.Join(w.moduleDir, "node_modules")
 }
 
 func expressSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {

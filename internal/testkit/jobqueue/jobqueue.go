@@ -24,6 +24,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/distcache/distcache/internal/testkit/npm"
 )
 
 //go:embed scripts
@@ -58,13 +60,7 @@ func (f *Framework) Install(ctx context.Context, dir string) error {
 	if err := os.CopyFS(dir, scripts); err != nil || f.modules == nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", dir}, f.modules...)
-	if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("npm install failed: %w\n%s", err, out[max(0, len(out)-300):])
-	}
-	return nil
+	return npm.Install(ctx, dir, f.modules)
 }
 
 // A Queue is a job queue of an installed Framework.

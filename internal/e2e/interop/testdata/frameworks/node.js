@@ -1,7 +1,7 @@
 // Sessions of express, rate-limiter-flexible and redlock, on two machines: node.js PORT PORT
 const [here, there] = process.argv.slice(2).map(Number);
 const Redis = require("ioredis"), {RateLimiterRedis} = require("rate-limiter-flexible"), Redlock = require("redlock");
-const {RedisStore} = require("connect-redis"), {createClient} = require("redis");
+const importInstalled = require("import-installed"), {createClient} = require("redis");
 
 function check(what, ok) {
 	if (ok) return;
@@ -25,6 +25,7 @@ async function main() {
 	await lock.unlock();
 	await (await locks[1].lock("job", 1000)).unlock();
 
+	const {RedisStore} = await importInstalled("connect-redis");
 	const connect = port => createClient({url: `redis://127.0.0.1:${port}/7`}).connect();
 	const clients = await Promise.all([here, there].map(connect));
 	const [one, other] = clients.map(client => new RedisStore({client}));

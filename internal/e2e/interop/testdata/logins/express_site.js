@@ -1,21 +1,24 @@
 // An Express site: express_site.js PORT. login_sites_test.go describes its page.
 const {writeFileSync} = require("node:fs");
 const {setTimeout} = require("node:timers/promises");
+const importInstalled = require("import-installed");
 const app = require("express")();
 
 /**
  * @param {string} address
- * @returns {import("express").RequestHandler}
+ * @returns {Promise<import("express").RequestHandler>}
  */
-function defaultSessions(address) {
-	const {RedisStore} = require("connect-redis");
+async function defaultSessions(address) {
+	const {RedisStore} = await importInstalled("connect-redis");
 	const client = require("redis").createClient({url: `redis://${address}`});
 	client.on("error", error => console.error(error.message)).connect();
 	return require("express-session")({store: new RedisStore({client}), secret: process.env.SESSION_SECRET,
 		resave: false, saveUninitialized: false, name: "shop_login", cookie: {maxAge: 30 * 86400_000}});
 }
 
-app.use(process.env.CONTROL ? defaultSessions(process.env.CONTROL) : require(`${process.env.SITE}/logins.js`));
+const sessions = process.env.CONTROL ? defaultSessions(process.env.CONTROL) :
+	require(`${process.env.SITE}/logins.mjs`).default;
+app.use(async (request, response, next) => (await sessions)(request, response, next));
 app.get("/", async (request, response, next) => {
 	if ("login" in request.query) {
 		request.session.user = "member";

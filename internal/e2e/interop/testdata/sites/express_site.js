@@ -1,13 +1,14 @@
 // An Express site: express_site.js PORT REDIS_URL
 // sites_test.go describes its pages.
 const express = require("express"), session = require("express-session");
-const {RedisStore} = require("connect-redis"), {createClient} = require("redis");
+const importInstalled = require("import-installed"), {createClient} = require("redis");
 
 /**
  * @param {number} port
  * @param {string} url
  */
 async function main(port, url) {
+	const {RedisStore} = await importInstalled("connect-redis");
 	const client = await createClient({url}).on("error", error => console.error(error.message)).connect();
 	const sessions = session({store: new RedisStore({client}), secret: "only for this test", resave: false,
 		saveUninitialized: false});
