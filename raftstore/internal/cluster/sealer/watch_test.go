@@ -2,12 +2,16 @@ package sealer
 
 import (
 	"errors"
+	"log/slog"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // TestKeylessMemberMissesProbe checks that a member without a key still counts as keyless after it misses a probe.
@@ -54,4 +58,17 @@ func TestReplacedFileIsReportedForTenMinutes(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestOldKeyFileWorksBeforeTheFirstPoll checks a node that serves while a hung member delays its first poll.
+func TestOldKeyFileWorksBeforeTheFirstPoll(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "seal.key")
+	_, err := seal.Create(path, time.Hour, time.Now().AddDate(0, -1, 0))
+	testutil.OK(t, err)
+	s, err := New(Options{KeyFile: path, Dir: new(datadir.Dir), Logger: slog.New(slog.DiscardHandler),
+		WallClock: time.Now})
+	testutil.OK(t, err)
+	defer s.Close()
+	_, err = s.keys.Seal(nil, 0, []byte("login"), []byte("data"), uint64(time.Now().UnixMilli()))
+	testutil.OK(t, err)
 }

@@ -75,6 +75,8 @@ type Keys struct {
 	rings  []*ringKeys // rings is ordered from oldest to newest. Changing it requires both mutexes.
 	active RingID      // ring used for encryption
 	now    uint64      // now is the time passed to the most recent Advance call, in Unix milliseconds.
+
+	wallClock func() time.Time // wallClock may be nil; see SetClock.
 }
 
 // ringKeys is a key ring together with caches of the keys derived from it.
@@ -112,6 +114,33 @@ func Open(path string) (*Keys, error) {
 		return nil, err
 	}
 	return k, nil
+}
+
+// SetClock makes the current keys usable even if the key file is old, and [Keys.Advance] has not caught up yet. The
+// clock never causes a key to be erased, so it may be wrong.
+//
+// SetClock also derives the current keys, because a request should not wait for years of epochs.
+func (k *Keys) SetClock(wallClock func() time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.wallClock = wallClock
+	for _, r := range k.rings {
+		chain := r.chainAt(k.epochByClock(r))
+		clear(chain[:])
+	}
+}
+
+// epochByClock returns the current epoch of r according to the wall clock. It returns the ring's own epoch if that is
+// later, or if the clock is missing or implausible. The caller must hold k.mu.
+func (k *Keys) epochByClock(r *ringKeys) uint64 {
+	if k.wallClock == nil {
+		return r.epoch
+	}
+	now := uint64(max(0, k.wallClock().UnixMilli()))
+	if r.check(now) != nil {
+		return r.epoch
+	}
+	return max(r.epoch, now/r.length)
 }
 
 // ReadOnly reports whether the key file belongs to root while this process does not, as a Kubernetes Secret does. Such
@@ -165,7 +194,8 @@ func (r *ringKeys) forget(epoch uint64) {
 	if epoch <= r.epoch {
 		return
 	}
-	r.step(epoch)
+	r.chain = r.chainAt(epoch)
+	r.epoch = epoch
 	for e := range r.ciphers {
 		if e < epoch {
 			delete(r.ciphers, e)
@@ -286,7 +316,7 @@ func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) 
 	if expiry == Forever {
 		end = longLivedFlag | k.now/day
 	}
-	a, err := r.cipherOf(end)
+	a, err := k.cipherOf(r, end)
 	if err != nil {
 		return dst, err
 	}
@@ -316,8 +346,8 @@ func additionalData(buf *[maxAAD]byte, header []byte, namespace byte, id []byte)
 }
 
 // cipherOf returns the cipher that decrypts a ciphertext. The argument end is the field of the ciphertext's header that
-// selects the key: normally the time at which that key expires. The caller must hold Keys.mu for reading.
-func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
+// selects the key: normally the time at which that key expires. The caller must hold k.mu for reading.
+func (k *Keys) cipherOf(r *ringKeys, end uint64) (cipher.AEAD, error) {
 	switch {
 	case end&longLivedFlag != 0:
 		return r.cached(end, func() key {
@@ -328,15 +358,16 @@ func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	case end%r.length != 0 || end == 0:
 		return nil, ErrFormat
 	}
-	return r.cipher(end/r.length - 1)
+	return k.cipher(r, end/r.length-1)
 }
 
-// cipher returns the cipher for the given epoch. The caller must hold Keys.mu for reading.
-func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
+// cipher returns the cipher of r for the given epoch. The caller must hold k.mu for reading.
+func (k *Keys) cipher(r *ringKeys, epoch uint64) (cipher.AEAD, error) {
+	maxEpochsAhead := uint64(maxAhead/time.Millisecond)/r.length + 1
 	switch {
 	case epoch < r.epoch:
 		return nil, ErrForgotten
-	case (epoch-r.epoch)*r.length > uint64(maxAhead/time.Millisecond)+r.length:
+	case epoch > r.epoch+maxEpochsAhead && epoch > k.epochByClock(r)+maxEpochsAhead: // The clock is rarely read.
 		return nil, fmt.Errorf("%w: its epoch is at least %v in the future", ErrFormat, maxAhead)
 	}
 	return r.cached(epoch, func() key {
@@ -368,7 +399,7 @@ func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 }
 
 // chainAt derives the chain key for the given epoch (key period), which must not be in the past. An epoch's encryption
-// key is derived from its chain key. The caller must hold r.mu.
+// key is derived from its chain key. The caller must hold r.mu, or Keys.mu for writing.
 func (r *ringKeys) chainAt(epoch uint64) key {
 	at, chain := r.epoch, r.chain
 	if mark := epoch / checkpointInterval * checkpointInterval; mark > at {
@@ -408,7 +439,7 @@ func (k *Keys) Open(dst []byte, namespace byte, id, sealed []byte) ([]byte, erro
 	if r == nil {
 		return dst, ErrNoKey
 	}
-	a, err := r.cipherOf(end)
+	a, err := k.cipherOf(r, end)
 	if err != nil {
 		return dst, err
 	}
