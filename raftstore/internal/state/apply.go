@@ -17,7 +17,7 @@ import (
 func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for m.mustFlush() && m.err == nil {
+	for m.mustFlush(data) && m.err == nil {
 		m.flusher.flushNow()
 		m.progress.Wait()
 	}
@@ -46,14 +46,13 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	return results, nil
 }
 
-// mustFlush reports whether Machine.Apply must wait for the background flusher. There are two reasons to wait:
+// mustFlush reports whether the log entry in data must wait for the background flusher. There are two reasons to wait:
 //   - Too much data is unflushed.
-//   - Few generation numbers are free. Emptying a namespace takes one, and it becomes free again only when the flusher
-//     has deleted the old items from the state file.
-func (m *Machine) mustFlush() bool {
+//   - The entry could use up the free generation numbers. Emptying a namespace takes one, and the old number becomes
+//     free again only when the flusher has deleted its items from the state file.
+func (m *Machine) mustFlush(data []byte) bool {
 	mayWait := m.opts.HoldBytes < math.MaxInt
-	lacksGenerations := m.c.hasGarbage && m.c.free < minFreeGenerations
-	return mayWait && (m.backlog.bytes > m.opts.HoldBytes || lacksGenerations)
+	return mayWait && (m.backlog.bytes > m.opts.HoldBytes || m.c.mayRunOut(data))
 }
 
 func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
