@@ -64,7 +64,7 @@ func backup(ctx context.Context, c *call) error {
 		return c.verifyBackup(ctx, path)
 	}
 	if path == "-" && c.screen != nil {
-		return config.Usagef("standard output is a terminal: give a file name, or redirect the output")
+		return errTerminalOutput
 	}
 	c.interrupted = fmt.Sprintf("No backup was written; %s is unchanged.", sanitize(path))
 	if path == "-" {

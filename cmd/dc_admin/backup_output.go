@@ -12,11 +12,14 @@ import (
 
 // This file keeps other text out of a backup on standard output, because "restore" refuses a file with any extra byte.
 
+var errTerminalOutput = config.Usagef("standard output is a terminal: give a file name, or redirect the output")
+
 // noticeWriter returns the writer for the notices and warnings of a command line. That is stderr, unless the text could
-// end up in a backup. The error of a failed command is printed in any case.
+// end up in a backup or a debug file. The error of a failed command is printed in any case.
 func (o *options) noticeWriter(operands []string, stdout, stderr io.Writer) (io.Writer, error) {
 	streamsBackup := slices.Equal(operands, []string{"backup", "-"}) && !o.verify
-	if !streamsBackup || terminalOf(stdout) != nil {
+	streamsFile := streamsBackup || slices.Equal(operands, []string{"debug", "-"})
+	if !streamsFile || terminalOf(stdout) != nil {
 		return stderr, nil
 	}
 	data, notices := statOutput(stdout), statOutput(stderr)

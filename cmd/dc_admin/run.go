@@ -74,7 +74,8 @@ func commands() []*command {
 		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
 		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), watchCommand(),
 		convertCommand(), recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(),
-		accessCommand(), clientsCommand(), limitCommand(), redisCommand(), completionCommand(), versionCommand()}
+		accessCommand(), clientsCommand(), limitCommand(), redisCommand(), debugCommand(), completionCommand(),
+		versionCommand()}
 }
 
 // A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.
@@ -292,8 +293,8 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 			"UNIX:DIR/admin.sock, where DIR is its data directory.",
 			strings.ToUpper(program))
 	case errors.Is(err, admin.ErrProxy):
-		return config.Hint(fmt.Errorf("%v: %w", at, err), "dc_client supports only status, top and check. Other "+
-			"commands need a dc_server.")
+		return config.Hint(fmt.Errorf("%v: %w", at, err), "dc_client supports only status, top, check and debug. "+
+			"Other commands need a dc_server.")
 	case errors.Is(err, admin.ErrNotAdmin):
 		hint := "-connect takes the -admin address of a dc_server or dc_client, not its -listen or -peer address."
 		if tlsprobe.IsConnClosed(err) {

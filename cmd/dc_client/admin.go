@@ -41,6 +41,7 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	s.sampler = metrics.NewSampler(reg, s.newSampleHandler(), s.clients.Callers)
 	mux.Handle("GET /v1/figures", s.sampler)
 	web.Handle(mux)
+	admin.HandleProfiles(mux)
 	mux.Handle("GET /metrics", metrics.Handler(reg))
 	healthz.Handle(mux, s.alive, s.ready)
 	return httpd.New(http.MaxBytesHandler(mux, 0), s.log, adminTimeout)

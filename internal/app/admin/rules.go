@@ -153,7 +153,7 @@ func certificateName(r *http.Request) string {
 // refuseBlocked returns the error to respond with if the certificate of client, which has sent r, is blocked or may be.
 //
 // A node that cannot confirm the rules may have missed a block. So that an outage can be observed, it still serves
-// health checks and metrics, and also its status if the cluster had no rules before the outage.
+// health checks, metrics and profiles, and also its status if the cluster had no rules before the outage.
 func (s *Server) refuseBlocked(r *http.Request, client *access.Client) *Error {
 	var unconfirmed error
 	if !httpd.IsMonitoringPath(r.URL.Path) && !(isReading(r) && s.guard.HasNoRules()) {
@@ -164,7 +164,11 @@ func (s *Server) refuseBlocked(r *http.Request, client *access.Client) *Error {
 				"blocked")
 		}
 	}
-	blocked, err := client.Blocked()
+	isBlocked := (*access.Client).Blocked
+	if httpd.IsProfilePath(r.URL.Path) {
+		isBlocked = blockedDespiteDeadlock
+	}
+	blocked, err := isBlocked(client)
 	err = cmp.Or(err, unconfirmed)
 	switch {
 	case err != nil:

@@ -73,6 +73,7 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	s.handleRecords()
 	s.handleWatch()
 	s.handleLimits()
+	HandleProfiles(s.mux)
 	return s
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/distcache/distcache/internal/base/fair"
@@ -14,8 +15,7 @@ import (
 // that is idle or still sending its request. Package fair chooses which connection to evict.
 const maxConns = 64
 
-// maxBusy is the maximum number of requests handled concurrently. Health checks and metrics scrapes are served even at
-// the limit.
+// maxBusy is the maximum number of requests handled concurrently. See IsMonitoringPath for the exceptions.
 const maxBusy = 48
 
 // A connTracker tracks a Server's open connections and in-flight requests, to enforce maxConns and maxBusy.
@@ -113,10 +113,14 @@ func (p *connTracker) begin(r *http.Request) (end func(), ok bool) {
 	}, true
 }
 
-// IsMonitoringPath reports whether path is a health check or metrics endpoint. These are exempt from the request limit.
+// IsMonitoringPath reports whether path is a health check, metrics or profile endpoint. These are exempt from the
+// request limit, which the hanging requests of a deadlocked process soon reach.
 func IsMonitoringPath(path string) bool {
-	return path == "/healthz" || path == "/readyz" || path == "/metrics"
+	return path == "/healthz" || path == "/readyz" || path == "/metrics" || IsProfilePath(path)
 }
+
+// IsProfilePath reports whether path is the endpoint of a Go profile.
+func IsProfilePath(path string) bool { return strings.HasPrefix(path, "/v1/profile/") }
 
 // A listener is a net.Listener that adds each accepted connection to a connTracker.
 type listener struct {

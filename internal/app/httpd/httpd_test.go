@@ -103,6 +103,7 @@ func TestManyRequests(t *testing.T) {
 	}
 	for path, want := range map[string]int{
 		"/v1/status": http.StatusServiceUnavailable, "/healthz": 200, "/readyz": 200, "/metrics": 200,
+		"/v1/profile/heap": 200,
 	} {
 		if code, err := get(t, "tcp", at, path); err != nil || code != want {
 			t.Errorf("%s: %d, %v; want %d", path, code, err, want)

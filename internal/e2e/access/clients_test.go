@@ -208,7 +208,7 @@ func TestNodeWithoutALeaderServesNoAdministrator(t *testing.T) {
 			certificate := &x509.Certificate{URIs: []*url.URL{
 				tlsconf.Identity{Cluster: "c", Role: tlsconf.Admin, Name: "ops"}.URI()}}
 			for route, want := range map[string]int{"GET /metrics": 200, "GET /v1/status": status,
-				"POST /v1/compact": 503} {
+				"POST /v1/profile/goroutine": 200, "POST /v1/compact": 503} {
 				method, path, _ := strings.Cut(route, " ")
 				w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, strings.NewReader("{}"))
 				r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{certificate}}
