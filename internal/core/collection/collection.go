@@ -141,25 +141,37 @@ func (c *Collection) skip(at, i int) int {
 	return at
 }
 
-// All returns an iterator over the indexes and elements of c, in order.
-func (c *Collection) All() iter.Seq2[int, Element] { return c.From(0) }
+// All returns an iterator over the indexes and elements of c, in order. It reads many pages at once. For a loop that
+// may stop early, use [Collection.Forward].
+func (c *Collection) All() iter.Seq2[int, Element] { return c.Range(0, c.n) }
 
-// From returns an iterator over the elements of c, starting at index i.
-func (c *Collection) From(i int) iter.Seq2[int, Element] {
+// Range is like All, for the elements at indexes [i, j).
+func (c *Collection) Range(i, j int) iter.Seq2[int, Element] {
+	return c.elements(i, j, demand{elements: j - i, bytes: math.MaxInt})
+}
+
+// Forward is like All, but reads only one page at first, and more at once the further the loop gets.
+func (c *Collection) Forward() iter.Seq2[int, Element] { return c.elements(0, c.n, demand{}) }
+
+// elements returns an iterator over the elements at indexes [i, j), of which the caller will use at least certain.
+func (c *Collection) elements(i, j int, certain demand) iter.Seq2[int, Element] {
 	return func(yield func(int, Element) bool) {
+		if i >= j {
+			return
+		}
 		if c.paged != nil {
-			for i, element := range c.paged.main.from(i) {
-				if !yield(i, c.paged.decode(element)) {
+			for k, element := range c.paged.main.from(i, certain) {
+				if !yield(k, c.paged.decode(element)) || k == j-1 {
 					break
 				}
 			}
 			return
 		}
 		at := c.skip(1, i)
-		for ; at < len(c.b); i++ {
+		for k := i; k < j && at < len(c.b); k++ {
 			var e Element
 			e, at = c.element(at)
-			if !yield(i, e) {
+			if !yield(k, e) {
 				return
 			}
 		}
@@ -180,10 +192,7 @@ func (c *Collection) Slice(i, j int) []Element {
 		return all
 	}
 	all := make([]Element, 0, j-i)
-	for k, e := range c.From(i) {
-		if k == j {
-			break
-		}
+	for _, e := range c.Range(i, j) {
 		all = append(all, e)
 	}
 	return all
@@ -270,7 +279,7 @@ func (c *Collection) Find(key []byte) (e Element, i int, found bool) {
 	if c.paged != nil && c.paged.byKey != nil {
 		return c.paged.find(key)
 	}
-	for i, e := range c.All() {
+	for i, e := range c.Forward() {
 		if string(e.Key) == string(key) {
 			return e, i, true
 		}

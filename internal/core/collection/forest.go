@@ -111,7 +111,7 @@ func (f *forest) root() []byte {
 
 func (f *forest) flat() []byte {
 	value := append(make([]byte, 0, 1+f.main.size()), version)
-	for _, element := range f.main.from(0) {
+	for _, element := range f.main.all() {
 		value = append(value, element...)
 	}
 	return value
@@ -264,15 +264,23 @@ func (c *Collection) Scan(cursor uint64, count, maxBytes int) (elements []Elemen
 	if f == nil {
 		return c.Slice(0, c.n), 0
 	}
+	first := f.byKey.search(func(key []byte) bool { return cursorOf(key) < cursor })
+	count = min(count, c.n-first)
+	elements = make([]Element, 0, count)
 	var key []byte
-	for _, element := range f.byKey.from(f.byKey.search(func(key []byte) bool { return cursorOf(key) < cursor })) {
-		// Elements with the same cursor are never separated, so the next cursor is greater than this one.
-		key = f.byKey.order(key[:0], element)
-		hasEnough := len(elements) > 0 && (len(elements) >= count || maxBytes < 0)
-		if at := cursorOf(key); hasEnough && at > cursor {
-			return elements, at
+	hasEnough := false
+	// The element after the result supplies the next cursor.
+	for _, element := range f.byKey.from(first, demand{elements: count + 1, bytes: maxBytes}) {
+		maxBytes -= len(element)
+		mayBeLast := len(elements)+1 >= count || maxBytes < 0
+		if mayBeLast { // Computing a cursor takes a hash, which the earlier elements can do without.
+			key = f.byKey.order(key[:0], element)
+			// Elements with the same cursor are never separated, so the next cursor is greater than this one.
+			if at := cursorOf(key); hasEnough && at > cursor {
+				return elements, at
+			}
+			cursor, hasEnough = cursorOf(key), true
 		}
-		cursor, maxBytes = cursorOf(key), maxBytes-len(element)
 		elements = append(elements, f.decode(element))
 	}
 	return elements, 0

@@ -145,7 +145,7 @@ func (p *pagedEntries) idAt(i int) ID {
 // flatten returns all entries in the flat encoding.
 func (p *pagedEntries) flatten() []byte {
 	b := make([]byte, 0, p.tree.size())
-	for _, element := range p.tree.from(0) {
+	for _, element := range p.tree.all() {
 		b = append(b, element...)
 	}
 	var f flatEntries

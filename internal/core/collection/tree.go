@@ -18,7 +18,6 @@ package collection
 import (
 	"bytes"
 	"encoding/binary"
-	"iter"
 	"slices"
 	"sort"
 )
@@ -385,70 +384,6 @@ func selectItems(items []item, firsts []int, node []item, first int, positions [
 		first += int(x.n)
 	}
 	return items, firsts
-}
-
-// from returns an iterator over the positions and elements from position i to the end. The tree must not be spliced
-// during the iteration.
-func (t *tree) from(i int) iter.Seq2[int, []byte] {
-	return func(yield func(int, []byte) bool) {
-		w := walk{t: t, start: i, step: 1, yield: yield}
-		w.node(t.top, t.height, 0)
-	}
-}
-
-// backFrom is like from, but iterates from position i down to position 0.
-func (t *tree) backFrom(i int) iter.Seq2[int, []byte] {
-	return func(yield func(int, []byte) bool) {
-		w := walk{t: t, start: i, step: -1, yield: yield}
-		w.node(t.top, t.height, t.len()-1)
-	}
-}
-
-// A walk is an iteration over a tree. It reads more leaves per request the further it gets, so that a short iteration
-// reads few pages and a long iteration makes few requests.
-type walk struct {
-	t         *tree
-	start     int // the position of the first element to yield
-	step      int // 1 or -1
-	readAhead int // how many bytes of leaves the next request may read
-	yield     func(int, []byte) bool
-}
-
-// node yields the elements below items, and reports whether the iteration continues. at is the position of the node's
-// first element in the direction of the walk.
-func (w *walk) node(items []item, height, at int) bool {
-	if w.step < 0 {
-		items = slices.Clone(items)
-		slices.Reverse(items)
-	}
-	var pages [][]byte // the pages of items[i:] that have already been read
-	for i := range items {
-		x := &items[i]
-		switch {
-		case (w.start-at)*w.step >= int(x.n):
-		case height == 0:
-			if !w.yield(at, x.raw) {
-				return false
-			}
-		default:
-			if len(pages) == 0 {
-				j, size := i+1, int(x.bytes)
-				for ; height == 1 && j < len(items) && size+int(items[j].bytes) <= w.readAhead; j++ {
-					size += int(items[j].bytes)
-				}
-				pages = w.t.fetch(items[i:j])
-				if height == 1 {
-					w.readAhead = min(4*(w.readAhead+pageSize), maxReadAhead)
-				}
-			}
-			if !w.node(w.t.open(x, height, pages[0]), height-1, at) {
-				return false
-			}
-			pages = pages[1:]
-		}
-		at += w.step * int(x.n)
-	}
-	return true
 }
 
 // eachPage calls f for every page below items, which belong to a node of the given height. It reads no leaves.

@@ -15,11 +15,13 @@ import (
 type memoryPages struct {
 	pages               map[Secret][]byte
 	puts, gets, written int
+	requests            int // calls of Get
 }
 
 func newMemoryPages() *memoryPages { return &memoryPages{pages: make(map[Secret][]byte)} }
 
 func (m *memoryPages) Get(secrets []Secret) (pages [][]byte) {
+	m.requests++
 	for _, s := range secrets {
 		if m.gets++; m.pages[s] == nil {
 			panic(Failure{ErrMissingPage})
@@ -169,9 +171,9 @@ func checkReads(t *testing.T, r *rand.Rand, c *Collection) {
 		}
 		next--
 	}
-	for k, e := range c.From(i) {
+	for k, e := range c.Range(i, c.Len()) {
 		if next++; k != i+next || !sameElement(e, all[k]) {
-			t.Fatalf("From(%d) is wrong at %d", i, k)
+			t.Fatalf("Range from %d is wrong at %d", i, k)
 		}
 	}
 	if i+next != c.n-1 {
@@ -331,7 +333,7 @@ func TestGrowthAtOneEndFillsPages(t *testing.T) {
 		if fill := 100 * tr.size() / (len(m.pages) * pageSize); fill < 90 || tr.height < 2 {
 			t.Errorf("front %t: the pages are %d%% full, at height %d", front, fill, tr.height)
 		}
-		for i, element := range tr.from(0) {
+		for i, element := range tr.all() {
 			if front {
 				i = n - 1 - i
 			}

@@ -83,7 +83,7 @@ func isInteger(e collection.Element) bool {
 }
 
 func allElements(c *collection.Collection, is func(collection.Element) bool) bool {
-	for _, e := range c.All() {
+	for _, e := range c.Forward() {
 		if !is(e) {
 			return false
 		}

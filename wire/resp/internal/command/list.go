@@ -62,8 +62,8 @@ func (c *Call) lrange() error {
 		return err
 	}
 	c.Array(j - i)
-	for k, e := range h.From(i) {
-		if k == j || c.ReplyFull {
+	for _, e := range h.Range(i, j) {
+		if c.ReplyFull {
 			break
 		}
 		c.Bulk(e.Key)
@@ -156,7 +156,7 @@ func (c *Call) lpos() error {
 // returns up to count matches, and examines at most maxLen elements. A negative rank searches from the end of the list.
 // A count or maxLen of 0 means no limit.
 func (c *Call) positions(h *openCollection, key []byte, rank, count, maxLen int64) ([]int, error) {
-	elements, skip := h.All(), max(rank, -rank)-1
+	elements, skip := h.Forward(), max(rank, -rank)-1
 	if rank < 0 {
 		elements = h.Backward()
 	}
