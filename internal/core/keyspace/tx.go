@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -122,6 +123,29 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	e.changed = true
 	e.hasValue = true
 	e.changedBy = t.txn
+	return nil
+}
+
+// PutUnchanged is a write that leaves the record n as it is. The value is not sent to the store, and the record keeps
+// its version, so no WATCH is aborted. The transaction still commits, with that version as a condition (invariant 3).
+// So it is retried if it has read an outdated value, as it can with "-reads local".
+//
+// A store without notifications gets an ordinary write instead.
+func (t *Tx) PutUnchanged(n store.Name) error {
+	if err := t.Rights().Record(n.DB, n.Key, access.Write); err != nil {
+		return err
+	}
+	r, err := t.Get(n)
+	if err != nil {
+		return err
+	}
+	if !t.b.supports(notifications) {
+		return t.Put(n, r)
+	}
+	// Any notification turns the version check into a write; see commit.addNotification.
+	if last := t.b.notifications.last(); last == nil || last.entry.name != n {
+		t.Notify(n, notify.None)
+	}
 	return nil
 }
 

@@ -30,6 +30,7 @@ func noopRound(c *client) bool {
 		{command{"SET", k, "v"}, command{"DEL", k}, command{"PERSIST", k}, "1"},
 		{command{"SADD", k, "v"}, command{"SREM", k, "v"}, command{"SREM", k, "other"}, "1"},
 		{command{"LPUSH", k, "v"}, command{"RPOP", k}, command{"LREM", k, 0, "other"}, "v"},
+		{command{"SETBIT", k, 3, 1}, command{"SETBIT", k, 3, 0}, command{"SETBIT", k, 4, 0}, "1"},
 		{command{"INCR", k}, command{"EXPIRE", k, 1 << 30}, command{"EVAL", releaseScript, 1, k, "other"}, "1"},
 		{command{"SET", k, "v"}, command{"EVAL", readScript, 1, k}, command{"EVAL", readScript, 1, k}, "v"},
 		{command{"SET", k, "v"}, command{"GETEX", k, "EX", 1 << 30}, command{"EXPIRE", k, 1 << 29}, "v"},

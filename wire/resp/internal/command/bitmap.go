@@ -1,13 +1,13 @@
 package command
 
 import (
-	"bytes"
 	"math"
 	"math/bits"
 
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // bitCommands returns the commands that treat a string as a bitmap. Bit 0 is the most significant bit of the first
@@ -89,16 +89,23 @@ func (c *Call) setBit() error {
 	if err != nil {
 		return err
 	}
+	isWithinValue := at>>3 < int64(len(valueOf(old)))
+	if isWithinValue && bitAt(old.Value, at) == byte(bit) {
+		c.Number(bit)
+		return c.keepBits()
+	}
 	value, err := c.growBits(old, at+1)
 	if err != nil {
 		return err
 	}
 	c.Number(int64(bitAt(value, at)))
 	value[at>>3] = value[at>>3]&^(1<<(7-at&7)) | byte(bit)<<(7-at&7)
-	if bytes.Equal(value, valueOf(old)) {
-		return c.updateString(old, value)
-	}
 	return c.updateString(old, value, notify.SetBit)
+}
+
+// keepBits ends a write that changes no bit. As in Redis, such a write aborts no WATCH.
+func (c *Call) keepBits() error {
+	return c.Tx.PutUnchanged(store.Name{DB: c.DB, Key: string(c.Args[1])})
 }
 
 // bitRange parses the arguments "start [end [BYTE | BIT]]" and returns the offsets of the first and last selected bits
@@ -385,6 +392,9 @@ func (c *Call) bitField() error {
 	c.Outcome = wire.OK
 	if !changed {
 		return nil
+	}
+	if len(events) == 0 && len(value) == len(valueOf(old)) {
+		return c.keepBits()
 	}
 	return c.updateString(old, value, events...)
 }
