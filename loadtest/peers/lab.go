@@ -35,6 +35,7 @@ var subcommands = []subcommand{
 	{"pages", "the latency of single web pages with a network delay, beside Valkey", 5, pagesFlags},
 	{"queues", "the jobs per second of Sidekiq and BullMQ, beside Redis", 5, queuesFlags},
 	{"scale", "rates, memory, restarts, joins and backups with many sessions", 5, scaleFlags},
+	{"scan", "deleting keys by pattern with a network delay, beside Valkey", 5, scanFlags},
 	{"short", "a new connection per request through dc_client, from C clients", 5, shortFlags},
 }
 

@@ -127,6 +127,7 @@ func TestSubcommands(t *testing.T) {
 		"queues -backlog 20 -duration 100ms": {"jobs per second", "job: CPU µs, busiest follower"},
 		"scale -nodes 3 -sessions 100 -few 10 -repeats 1 -duration 200ms": {"leader: wake-ups per minute",
 			"ADD: per second", "restart after SIGTERM, s", "join, s", "restore, s", "compact a tenth, s"},
+		"scan -keys 2000": {"seconds", "steps"},
 		"short -clients 2 -duration 100ms -baseline " + bin: {"requests per second", "request: CPU µs, proxies"},
 	} {
 		name := strings.Fields(args)[0]

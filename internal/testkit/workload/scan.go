@@ -38,7 +38,8 @@ end
 return found`
 
 // scanRound checks the read-ahead of a script that loops over SCAN. While another client renames keys, the loop must
-// find each key under exactly one name. It must not find a key that the script itself has deleted.
+// find each key under exactly one name. It must not find a key that the script itself has deleted. A client's own loop
+// runs meanwhile; see searchKey.
 func scanRound(c *client) bool {
 	c.db = scanDB
 	const renamed = ":renamed"
@@ -69,10 +70,27 @@ func scanRound(c *client) bool {
 			c.Fail(Phantom, "a SCAN loop at %s that deletes after step %d found %v", e.Name, deleteAfter, found)
 		}
 	})
+	defer c.spawn(1, func(c *client, _ int) { c.searchKey(keys[scanKeys-1]) })()
 	for _, key := range keys[:scanRenames] {
 		_, _ = c.do(c.home, command{"RENAME", key, key + renamed}) // The check accepts either outcome.
 		c.pause()
 	}
 	stop()
 	return answered.Load()
+}
+
+// searchKey checks that a loop over SCAN finds key, which exists throughout. Most steps match nothing, so they read
+// beyond their COUNT.
+func (c *client) searchKey(key string) {
+	for cursor := "0"; ; {
+		step, err := c.do(c.nearby(), command{"SCAN", cursor, "MATCH", key, "COUNT", 1})
+		if err != nil || slices.Contains(step.items[1].texts(), key) {
+			return
+		}
+		cursor = step.items[0].text
+		if cursor == "0" {
+			c.Fail(Phantom, "a client's SCAN loop missed %s", key)
+			return
+		}
+	}
 }

@@ -76,6 +76,9 @@ type Settings struct {
 	Encodings  Encodings
 	// Store says which databases clients may flush without AllowFlush. It may be nil.
 	Store store.Keyspace
+	// Searches is a semaphore of capacity MaxSearches, for the SCAN commands that read beyond their COUNT. If it is
+	// nil, no SCAN does.
+	Searches chan struct{}
 }
 
 // A Write says that a handler has stored or deleted a key.

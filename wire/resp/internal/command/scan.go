@@ -15,6 +15,10 @@ import (
 const (
 	defaultScanCount = 10    // number of keys that SCAN examines if COUNT is not given
 	maxScanCount     = 10000 // maximum number of keys that one SCAN examines, whatever its COUNT
+	maxSearchCount   = 1000  // number of keys in the last read of a SCAN that finds no match
+	// MaxSearches is how many SCAN commands of a server may read beyond their COUNT at once. The store's writes wait
+	// for running scans, so many long scans would delay logins.
+	MaxSearches = 2
 	// maxListedKeys is the maximum number of keys that KEYS returns. It covers the size of cache that the guides
 	// recommend, because libraries clear a cache with KEYS and DEL.
 	maxListedKeys = 250_000
@@ -70,7 +74,7 @@ func (c *Call) scan() error {
 	if c.ReadAhead != nil {
 		found, next, err = c.scanWithReadAhead(cursor, o)
 	} else {
-		found, next, err = c.scanMatches(cursor, o.keysPerStep(), o)
+		found, next, err = c.scanUntilMatch(cursor, o)
 	}
 	if err != nil {
 		return err
@@ -82,6 +86,39 @@ func (c *Call) scan() error {
 		c.Text(f.Key)
 	}
 	return nil
+}
+
+// scanUntilMatch examines about COUNT keys from cursor on. While none matches, it reads on with ten times as many, up
+// to maxSearchCount. A loop with COUNT 10 and a rare pattern thus takes a hundredth of the steps. Keys are in hash
+// order, so a larger read also finds only a few.
+//
+// Each read starts at the cursor of an empty read, just as the client's next step would, so the guarantees of SCAN
+// hold. Reading on is optional, and waits neither for other searches nor for memory.
+func (c *Call) scanUntilMatch(cursor uint64, o scanOptions) (matches []store.Found, next uint64, err error) {
+	count, scratch := o.keysPerStep(), c.Scratch
+	matches, next, err = c.scanMatches(cursor, count, o)
+	isDone := func() bool { return err != nil || len(matches) > 0 || next == 0 || count >= maxSearchCount }
+	if isDone() || c.InMulti { // A longer transaction would conflict with more writes.
+		return matches, next, err
+	}
+	select {
+	case c.Settings.Searches <- struct{}{}:
+		defer func() { <-c.Settings.Searches }()
+	default:
+		return nil, next, nil
+	}
+	for !isDone() {
+		cursor, count = next, min(10*count, maxSearchCount)
+		c.ReleaseScratch(scratch)
+		if c.Memory.Prepare(count*foundCost) != nil {
+			break
+		}
+		matches, next, err = c.scanMatches(cursor, count, o)
+	}
+	if err == reply.SlowPattern || err == reply.OverMemoryLimit { // The client's own COUNT was within the limits.
+		return nil, cursor, nil
+	}
+	return matches, next, err
 }
 
 // scanMatches examines about count keys from cursor on. It returns the keys that match the pattern and the type in o,
