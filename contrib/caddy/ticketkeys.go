@@ -1,8 +1,8 @@
 // Package caddy is a Caddy module that lets a fleet of Caddy servers resume each other's TLS sessions. It takes the
-// session ticket keys from a distcache cluster, which rotates them for all servers at once. Build Caddy with the
-// module:
+// session ticket keys from a distcache cluster, which rotates them for all servers at once. To build Caddy with the
+// module as bin/caddy, run this in a clone of the repository:
 //
-//	xcaddy build --with github.com/distcache/distcache/contrib/caddy
+//	make caddy
 //
 // Create a key set with "dc_admin tickets create web", and add this to Caddy's JSON configuration:
 //
