@@ -104,7 +104,7 @@ func TestFailedDebugKeepsTheEarlierFile(t *testing.T) {
 			var requests atomic.Int32
 			serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
 				switch isFirst := requests.Add(1) == 1; {
-				case fault == "frozen" && isFirst: // The command must not go on to the other parts.
+				case fault == "frozen" && isFirst: // The command must not ask for the other parts.
 					<-r.Context().Done()
 				case fault == "refused":
 					http.Error(w, `{"error": "refused"}`, http.StatusForbidden)

@@ -51,6 +51,23 @@ func TestWalkReadsOnlyWhatItNeeds(t *testing.T) {
 	}
 }
 
+// TestLongRangeEndsAtItsLastPage reads ranges that need several requests. Slice reads only the pages of a range.
+func TestLongRangeEndsAtItsLastPage(t *testing.T) {
+	m := newMemoryPages()
+	root := Spread(wire.TypeList, numbered(wire.TypeList, 20_000), m)
+	for end := 100; end < 10_000; end += 200 {
+		m.gets = 0
+		new(mustOpen(wire.TypeList, root, m)).Slice(50, end)
+		want := m.gets
+		m.gets = 0
+		for range new(mustOpen(wire.TypeList, root, m)).Range(50, end) {
+		}
+		if m.gets != want {
+			t.Fatalf("the range up to %d read %d pages, want %d", end, m.gets, want)
+		}
+	}
+}
+
 // TestScanCursorIsThatOfTheNextElement checks what lets a client continue its loop at a server of any release.
 func TestScanCursorIsThatOfTheNextElement(t *testing.T) {
 	m := newMemoryPages()

@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	scanDB      = 6  // scanDB is the database of the scan workload, in which nobody else creates keys.
-	scanKeys    = 40 // keys that exist at any time of a round
-	scanRenames = 8  // keys that are renamed during a round
+	scanDB       = 6  // scanDB is the database of the scan workload, in which nobody else creates keys.
+	scanKeys     = 40 // keys that exist at any time of a round
+	scanRenames  = 8  // keys that are renamed during a round
+	scanSearches = 3  // clients that search for a key, more than may read on at one server
 )
 
 // scanLoopScript loops over SCAN for the pattern ARGV[1], and returns the names of the keys that it finds. After step
@@ -38,8 +39,8 @@ end
 return found`
 
 // scanRound checks the read-ahead of a script that loops over SCAN. While another client renames keys, the loop must
-// find each key under exactly one name. It must not find a key that the script itself has deleted. A client's own loop
-// runs meanwhile; see searchKey.
+// find each key under exactly one name. It must not find a key that the script itself has deleted. Clients run their
+// own loops meanwhile; see searchKey.
 func scanRound(c *client) bool {
 	c.db = scanDB
 	const renamed = ":renamed"
@@ -70,7 +71,7 @@ func scanRound(c *client) bool {
 			c.Fail(Phantom, "a SCAN loop at %s that deletes after step %d found %v", e.Name, deleteAfter, found)
 		}
 	})
-	defer c.spawn(1, func(c *client, _ int) { c.searchKey(keys[scanKeys-1]) })()
+	defer c.spawn(scanSearches, func(c *client, i int) { c.searchKey(keys[scanRenames+i]) })()
 	for _, key := range keys[:scanRenames] {
 		_, _ = c.do(c.home, command{"RENAME", key, key + renamed}) // The check accepts either outcome.
 		c.pause()
