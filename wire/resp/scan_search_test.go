@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -89,4 +90,17 @@ func TestScanReadsOnOnlyWithFreeMemory(t *testing.T) {
 			t.Errorf("got %d keys in %d steps, want 10 keys in short steps", len(keys), steps)
 		}
 	}
+}
+
+// TestScanKeepsItsPlaceIfALongReadIsTooSlow uses a pattern that a glob.Matcher can try on 100 keys, but not on 1,000.
+func TestScanKeepsItsPlaceIfALongReadIsTooSlow(t *testing.T) {
+	c := storeWithKeys(t, 2000).dial(t)
+	pattern := strings.Repeat("?", 512<<10)
+	cursor := "0"
+	for _, count := range []string{"10", "100"} {
+		cursor = c.do("SCAN", cursor, "COUNT", count).([]any)[0].(string)
+	}
+	c.check("a step that reads on", c.do("SCAN", "0", "MATCH", pattern), "["+cursor+" []]")
+	c.check("a step with a large COUNT", c.do("SCAN", "0", "MATCH", pattern, "COUNT", "1000"),
+		"LIMIT it takes too long to look for this pattern")
 }
