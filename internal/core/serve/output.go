@@ -21,6 +21,9 @@ const (
 	// smallResponse is the size in bytes up to which a response needs no output buffer reservation, unless the server's
 	// output buffers are nearly full.
 	smallResponse = 4 << 10
+	// maxStatusResponse is the size in bytes up to which a response counts as a status, such as "END" or an error. It
+	// is about the size of a Call, so a buffered status takes no more memory than its request did while in flight.
+	maxStatusResponse = 256
 	// deferredRetryInterval is how often a connection checks whether other connections have freed output buffer space
 	// for its deferred requests.
 	deferredRetryInterval = 10 * time.Millisecond
@@ -142,8 +145,11 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 // budget. Both are in bytes. encode reports whether a has called HangUpInstead. The caller holds c.mu.
 //
 // If the server is over its output buffer limit and this connection buffers more than its share, encode closes the
-// connection. It makes an exception for a response with reserved space, and for a response that the memory budget can
-// keep covering.
+// connection. There are three exceptions:
+//   - Space was reserved for the response.
+//   - The memory budget can keep covering the response.
+//   - The response is only a status. A status often follows large responses at once, before even a fast client can have
+//     read them. Statuses cannot pile up, because the server stops reading from such a connection (awaitCapacity).
 func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) (isLast bool) {
 	if c.s.cfg.IdleTimeout > 0 {
 		c.out.lastResponse = time.Now()
@@ -155,7 +161,8 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) (isLast bool
 	c.out.size += n
 	limit := c.s.cfg.MaxUntaken
 	all := c.s.counters.untaken.Add(int64(n - reserved))
-	if reserved == 0 && all > int64(limit) && c.out.size > c.fairShare(limit) {
+	needsRoom := reserved == 0 && n > maxStatusResponse
+	if needsRoom && all > int64(limit) && c.out.size > c.fairShare(limit) {
 		if paid := min(prepaid, n); c.keepPaid(paid) {
 			prepaid -= paid
 		} else if c.out.paid == 0 || c.out.size-c.out.paid > c.fairShare(limit) {
