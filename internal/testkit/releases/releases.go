@@ -32,6 +32,7 @@ var All = []Release{
 	{"0.10.0", "37d004d0"},
 	{"0.11.0", "2d4318ff"},
 	{"0.12.0", "655816cf"},
+	{"0.13.0", "08dfa28b"},
 }
 
 // First returns the oldest release.
