@@ -24,7 +24,7 @@ import (
 
 // currentLevel is the cluster level that this source must reach. Raising it ends the rollback to all earlier releases,
 // which the changelog must then say.
-const currentLevel = 14
+const currentLevel = 15
 
 // A version is a build to which a cluster is upgraded.
 type version struct {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"time"
@@ -26,6 +25,8 @@ const (
 	// largeBatchKeys is the number of changed keys at which a compaction counts as falling behind. It then recopies the
 	// keys without pauses, in transactions of this many keys.
 	largeBatchKeys = 4096
+	// maxRecopyBytes ends such a transaction early if its values are large, because it holds them in memory.
+	maxRecopyBytes = 8 << 20
 )
 
 // copySessions copies all items from the state file to the new file in many short transactions. Items that change
@@ -81,7 +82,7 @@ func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 		}
 		cur := c.ahead.Cursor(tx.Bucket(sessionsBucket))
 		k, v := cur.Seek(start)
-		err = c.put(sessionsBucket, func(b *summedBucket) (err error) {
+		err = c.put(tx, sessionsBucket, func(b *summedBucket) (err error) {
 			for n := 0; k != nil && n < copyBytes && err == nil; k, v = cur.Next() {
 				n += len(v)
 				if _, seq := splitKey(k); g.find(generationOf(seq)) != nil {
@@ -97,11 +98,15 @@ func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	return next, err
 }
 
-// put runs f in a write transaction on the named bucket of the new file.
-func (c *compaction) put(bucket []byte, f func(*summedBucket) error) error {
+// put runs f in a write transaction on the named bucket of the new file. The new file first gets the format that the
+// state file has in the transaction from. That format rises if the cluster's level does so during the compaction.
+func (c *compaction) put(from *bbolt.Tx, bucket []byte, f func(*summedBucket) error) error {
 	before := c.sum
 	return boltfile.Update(c.to, c.path, func(tx *bbolt.Tx) error {
 		c.sum = before // Update may roll back and try again.
+		if err := tx.Bucket(metaBucket).Put(formatKey, from.Bucket(metaBucket).Get(formatKey)); err != nil {
+			return err
+		}
 		return f(c.sum.track(tx, bucket))
 	})
 }
@@ -147,14 +152,16 @@ func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry 
 	if hurry || len(changed) >= largeBatchKeys {
 		keys, rest = largeBatchKeys, 0
 	}
-	for some := range slices.Chunk(changed, keys) {
+	for len(changed) > 0 {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		began := time.Now()
-		if err := c.recopyBatch(some); err != nil {
+		n, err := c.recopyBatch(changed[:min(keys, len(changed))])
+		if err != nil {
 			return err
 		}
+		changed = changed[n:]
 		boltfile.Pause(ctx, rest*boltfile.Overtime(began))
 	}
 	return nil
@@ -184,20 +191,28 @@ func (c *compaction) catchUp(ctx context.Context, take func() [][keySize]byte) e
 	return nil
 }
 
-func (c *compaction) recopyBatch(keys [][keySize]byte) error {
-	return boltfile.View(c.from, func(tx *bbolt.Tx) error {
+// recopyBatch recopies keys in one transaction, until it has reached maxRecopyBytes. It returns the number of keys that
+// it has recopied.
+func (c *compaction) recopyBatch(keys [][keySize]byte) (n int, err error) {
+	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		sessions := tx.Bucket(sessionsBucket)
-		return c.put(sessionsBucket, func(b *summedBucket) (err error) {
-			for _, k := range keys {
-				if v := sessions.Get(k[:]); v != nil {
-					err = errors.Join(err, b.Put(k[:], v))
+		return c.put(tx, sessionsBucket, func(b *summedBucket) (err error) {
+			size := 0
+			for n = 0; n < len(keys) && size < maxRecopyBytes && err == nil; n++ {
+				key := keys[n][:]
+				if value := boltfile.Get(sessions, key); value != nil {
+					size += len(value)
+					err = b.Put(key, value)
 				} else {
-					err = errors.Join(err, b.Delete(k[:]))
+					// The rest of the leaf is rewritten. Its values are often as large as the deleted one.
+					size += len(b.bucket.Get(key))
+					err = b.Delete(key)
 				}
 			}
 			return err
 		})
 	})
+	return n, err
 }
 
 // copyMeta copies the meta bucket, and completes the new file's checksum. As the copy's last transaction, it also
@@ -206,7 +221,7 @@ func (c *compaction) copyMeta() error {
 	c.to.NoFreelistSync = !boltfile.UsageOf(c.to).NeedsFreelist()
 	return boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		from := tx.Bucket(metaBucket)
-		return c.put(metaBucket, func(to *summedBucket) error {
+		return c.put(tx, metaBucket, func(to *summedBucket) error {
 			err := from.ForEach(func(key, value []byte) error {
 				if bytes.Equal(key, formatKey) || bytes.Equal(key, sumKey) {
 					return to.bucket.Put(key, value)

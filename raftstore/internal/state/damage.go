@@ -94,7 +94,7 @@ func (m *Machine) checkFile(ctx context.Context, file boltfile.Version, reports 
 	passed := m.damage.beginCheck()
 	l := newLoader()
 	l.checkOnly = true
-	err := file.Check(sessionsBucket, func(bucket, key, value []byte) error {
+	err := file.Check(fileLayout, func(bucket, key, value []byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

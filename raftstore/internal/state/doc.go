@@ -29,6 +29,9 @@
 // (keyset.go), the running hash (hash.go), the starts of recent terms (terms.go) and the tombstones (tombstones.go).
 // Every value except the format has a checksum.
 //
+// From level.OutOfLine on, an item of more than half a page is written to a nested bucket of its own, so that changes
+// to its neighbors do not rewrite it. A file may mix both layouts, so read items only with package boltfile.
+//
 // An overwritten or deleted item stays in the file for up to a minute, marked by a tombstone (garbage.go).
 //
 // # Generations

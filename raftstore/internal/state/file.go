@@ -1,10 +1,12 @@
 package state
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"go.etcd.io/bbolt"
 
@@ -18,6 +20,7 @@ var ErrForeign = errors.New("damaged, or not a distcache state file")
 var (
 	sessionsBucket = []byte("sessions")
 	metaBucket     = []byte("meta")
+	fileLayout     = boltfile.Layout{AnyOrder: sessionsBucket, OutOfLine: sessionsBucket}
 
 	formatKey = []byte("format")
 	// appliedKey is the meta bucket's key for the index and term of the last applied log entry.
@@ -67,6 +70,17 @@ func formatOf(l int) int {
 // levelOf returns the cluster format level that goes with a state file format. The argument is an index into the slice
 // named formats.
 func levelOf(format int) int { return max(level.First, level.First+1+format-levelFormat) }
+
+// parseFormat returns the index of a format string in the slice named formats, or -1 if it is not supported.
+func parseFormat(value []byte) int {
+	return slices.IndexFunc(formats, func(f []byte) bool { return bytes.Equal(value, f) })
+}
+
+// allowsOutOfLine reports whether the file's format, as tx has read or written it, allows values that are out of line.
+// Earlier releases cannot read them.
+func allowsOutOfLine(tx *bbolt.Tx) bool {
+	return parseFormat(tx.Bucket(metaBucket).Get(formatKey)) >= formatOf(level.OutOfLine)
+}
 
 const keySize = 16
 

@@ -165,7 +165,7 @@ func readItem(db *bbolt.DB, key [keySize]byte) (x item, value []byte, err error)
 
 // itemIn is like readItem, but reads from the bucket of an open transaction. Its results outlive that transaction.
 func itemIn(items *bbolt.Bucket, key [keySize]byte) (x item, value []byte, err error) {
-	record := items.Get(key[:])
+	record := boltfile.Get(items, key[:])
 	if record == nil {
 		return x, nil, nil
 	}

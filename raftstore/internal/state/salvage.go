@@ -151,7 +151,7 @@ func (s *salvage) read(items *bbolt.Bucket, in Space, key [keySize]byte) (backup
 		}
 		// If bbolt panics on a damaged page, intact stays false.
 		_ = boltfile.Mapped(func() error {
-			x, intact = readRecord(key[:], items.Get(key[:]))
+			x, intact = readRecord(key[:], boltfile.Get(items, key[:]))
 			return nil
 		})
 	}

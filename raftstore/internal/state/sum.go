@@ -30,7 +30,7 @@ var errSum = fmt.Errorf("%w: checksum mismatch in the set of items: some are mis
 type fileSum uint64
 
 // itemTerm returns what an item adds to the fileSum. The key suffices, because it contains the item's version. A
-// deletion therefore need not read the value, which may span many pages.
+// deletion therefore need not read the value, which may span many pages, and the value's layout does not matter.
 func itemTerm(key, _ []byte) fileSum { return 1<<32 + fileSum(checksum.Continue(0, key)) }
 
 // metaTerm returns what a value of the meta bucket adds to the fileSum: its checksum, which also covers its key.
@@ -54,28 +54,42 @@ type summedBucket struct {
 	// The bucket has no key between last and next, exclusive, so a run of ascending new keys needs only one search. An
 	// empty last means that no such range is known, and a nil next means the end of the bucket.
 	last, next []byte
+	outOfLine  bool // outOfLine is true if large values are stored out of line; see boltfile.PutOutOfLine.
 }
 
-// track returns a summedBucket that modifies the named bucket of tx, and adjusts s.
+// track returns a summedBucket that modifies the named bucket of tx, and adjusts s. If tx changes the file's format, it
+// must do so first, because the format decides the layout of large values.
 func (s *fileSum) track(tx *bbolt.Tx, name []byte) *summedBucket {
-	b, term := tx.Bucket(name), metaTerm
+	bucket := tx.Bucket(name)
+	b := &summedBucket{bucket: bucket, cursor: bucket.Cursor(), sum: s, term: metaTerm}
 	if bytes.Equal(name, sessionsBucket) {
-		b.FillPercent, term = fillPercent, itemTerm
+		bucket.FillPercent = fillPercent
+		b.term, b.outOfLine = itemTerm, allowsOutOfLine(tx)
 	}
-	return &summedBucket{bucket: b, cursor: b.Cursor(), sum: s, term: term}
+	return b
 }
 
-// Put stores a value that ends with its checksum.
+// Put stores a value that ends with its checksum. It replaces a value in either layout.
 func (b *summedBucket) Put(key, stored []byte) error {
+	isOutOfLine := b.outOfLine && boltfile.IsLarge(b.bucket, stored)
 	if !b.isKnownAbsent(key) {
 		var old []byte
 		b.next, old = b.cursor.Seek(key)
 		if bytes.Equal(b.next, key) {
 			*b.sum -= b.term(key, old)
+			// bbolt overwrites only a value with a value. For a nested bucket, the cursor returns nil.
+			if isOutOfLine || old == nil {
+				if err := boltfile.Delete(b.cursor, key, old); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	b.last = append(b.last[:0], key...)
 	*b.sum += b.term(key, stored)
+	if isOutOfLine {
+		return boltfile.PutOutOfLine(b.bucket, key, stored)
+	}
 	return b.bucket.Put(key, stored)
 }
 
@@ -93,7 +107,7 @@ func (b *summedBucket) Delete(key []byte) error {
 		return nil
 	}
 	*b.sum -= b.term(key, old)
-	return b.cursor.Delete()
+	return boltfile.Delete(b.cursor, key, old)
 }
 
 // putMeta stores value, followed by a checksum, under key in the meta bucket.

@@ -190,16 +190,23 @@ type Visit func(bucket, key, value []byte) error
 // The check is needed because bbolt scans for free pages on its own goroutine when it opens a file, and Guard cannot
 // recover a panic there.
 func Check(path string, visit Visit) error {
-	_, _, err := Measure(path, nil, visit)
+	_, _, err := Measure(path, Layout{}, visit)
 	return err
+}
+
+// A Layout names the top-level buckets that a check treats specially. Either name may be nil.
+type Layout struct {
+	// AnyOrder names a bucket whose keys may be visited in any order. That saves most disk requests if the file does
+	// not fit into the page cache.
+	AnyOrder []byte
+	// OutOfLine names a bucket whose nested buckets hold one value each; see PutOutOfLine. Such a value is visited as
+	// if it were in the top-level bucket, and its nested bucket is not visited.
+	OutOfLine []byte
 }
 
 // Measure is like Check, but also returns the total size of the file's pages and the size of the pages in use, in
 // bytes. The remaining pages are free for reuse.
-//
-// anyOrder, if not nil, names a top-level bucket whose keys may be visited in any order. That saves most disk requests
-// if the file does not fit into the page cache.
-func Measure(path string, anyOrder []byte, visit Visit) (size, used int64, err error) {
+func Measure(path string, layout Layout, visit Visit) (size, used int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, 0, err
@@ -217,7 +224,7 @@ func Measure(path string, anyOrder []byte, visit Visit) (size, used int64, err e
 	if fi.Size() < size {
 		return 0, 0, fmt.Errorf("%s: %w: truncated to %d of %d bytes", path, ErrDamaged, fi.Size(), size)
 	}
-	pages, err := checkTree(f, m, anyOrder, visit)
+	pages, err := checkTree(f, m, layout, visit)
 	if err != nil {
 		return 0, 0, fmt.Errorf("%s: %w", path, err)
 	}

@@ -46,7 +46,7 @@ func TestFileOrderFindsTheSameDamage(t *testing.T) {
 	for range 1000 {
 		at, bit := random.Uint64N(v.meta.pages)*minPageSize+random.Uint64N(80), byte(1)<<random.IntN(8)
 		v.file[at] ^= bit
-		inKeyOrder, inFileOrder := v.Check(nil, ignoreKey), v.Check(itemsBucket, ignoreKey)
+		inKeyOrder, inFileOrder := v.Check(Layout{}, ignoreKey), v.Check(Layout{AnyOrder: itemsBucket}, ignoreKey)
 		v.file[at] ^= bit
 		if (inKeyOrder == nil) != (inFileOrder == nil) {
 			t.Fatalf("byte %d, bit %#x: in key order %v, in file order %v", at, bit, inKeyOrder, inFileOrder)

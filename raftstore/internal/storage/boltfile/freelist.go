@@ -109,6 +109,6 @@ func checkFreelist(db *bbolt.DB) error {
 		if v.meta.freelist == noFreelist {
 			return nil
 		}
-		return v.Check(nil, ignoreKey)
+		return v.Check(Layout{}, ignoreKey)
 	})
 }

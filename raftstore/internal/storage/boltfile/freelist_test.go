@@ -66,11 +66,11 @@ func flipInFreelist(t *testing.T, db *bbolt.DB, offset int, mask byte) {
 func TestEveryBitOfFreelistIsChecked(t *testing.T) {
 	db := scattered(t)
 	v := copyOf(t, db)
-	testutil.OK(t, v.Check(nil, ignoreKey))
+	testutil.OK(t, v.Check(Layout{}, ignoreKey))
 	list := v.file[v.meta.freelist*minPageSize:][:db.Stats().FreelistInuse]
 	for bit := range 8 * len(list) {
 		list[bit/8] ^= 1 << (bit % 8)
-		if _, err := newWalker(v.file, v.meta, nil, ignoreKey).run(v.meta); !errors.Is(err, ErrDamaged) {
+		if _, err := newWalker(v.file, v.meta, Layout{}, ignoreKey).run(v.meta); !errors.Is(err, ErrDamaged) {
 			t.Fatalf("bit %d: got %v, want ErrDamaged", bit, err)
 		}
 		list[bit/8] ^= 1 << (bit % 8)
@@ -130,7 +130,7 @@ func TestIntactFreelistsPass(t *testing.T) {
 					t.Errorf("a commit beyond the maximum size: %v", err)
 				}
 				db.MaxSize = 0
-				return VersionOf(reader).Check(nil, ignoreKey)
+				return VersionOf(reader).Check(Layout{}, ignoreKey)
 			}))
 		}
 	}

@@ -21,7 +21,8 @@ type ReadAhead struct {
 	requested []bool // requested is indexed by region number.
 }
 
-// A Cursor is a bbolt cursor that reads ahead. It is valid only in a read transaction.
+// A Cursor is a bbolt cursor that reads ahead, and that returns values as Get does. It is valid only in a read
+// transaction.
 type Cursor struct {
 	cursor *bbolt.Cursor
 	ahead  *ReadAhead
@@ -47,10 +48,10 @@ func (r *ReadAhead) over(base, size uintptr) *Cursor {
 }
 
 // Seek moves to the first key that is not less than from, like [bbolt.Cursor.Seek].
-func (c *Cursor) Seek(from []byte) (key, value []byte) { return c.visit(c.cursor.Seek(from)) }
+func (c *Cursor) Seek(from []byte) (key, value []byte) { return c.resolve(c.cursor.Seek(from)) }
 
 // Next moves to the next key, like [bbolt.Cursor.Next].
-func (c *Cursor) Next() (key, value []byte) { return c.visit(c.cursor.Next()) }
+func (c *Cursor) Next() (key, value []byte) { return c.resolve(c.cursor.Next()) }
 
 // ForEach calls f for every key of the bucket in order, until f returns an error.
 func (c *Cursor) ForEach(f func(key, value []byte) error) error {
@@ -62,18 +63,28 @@ func (c *Cursor) ForEach(f func(key, value []byte) error) error {
 	return nil
 }
 
-// visit requests the regions that hold key and value, and the region after them. It returns its arguments.
-func (c *Cursor) visit(key, value []byte) ([]byte, []byte) {
-	at := uintptr(unsafe.Pointer(unsafe.SliceData(key))) - c.base
-	if at >= c.size { // The scan has ended, or bbolt has copied a small bucket out of the mapping.
-		return key, value
+// resolve reads ahead of the key and value that the bbolt cursor has returned. It returns them too, but replaces a nil
+// value with the value that is out of line.
+func (c *Cursor) resolve(key, value []byte) ([]byte, []byte) {
+	c.request(key, len(key)+len(value))
+	if key != nil && value == nil {
+		value = getOutOfLine(c.cursor.Bucket(), key)
+		c.request(value, len(value))
 	}
-	end := min(at+uintptr(len(key)+len(value))+readAheadBytes, c.size)
+	return key, value
+}
+
+// request requests the regions that hold size bytes from the beginning of start, and the region after them.
+func (c *Cursor) request(start []byte, size int) {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(start))) - c.base
+	if at >= c.size { // The scan has ended, or bbolt has copied a small bucket out of the mapping.
+		return
+	}
+	end := min(at+uintptr(size)+readAheadBytes, c.size)
 	for from := at - at%readAheadBytes; from < end; from += readAheadBytes {
 		if requested := &c.ahead.requested[from/readAheadBytes]; !*requested {
 			*requested = true
 			willNeed(c.base+from, min(readAheadBytes, c.size-from))
 		}
 	}
-	return key, value
 }

@@ -35,12 +35,12 @@ func (w *metaWriter) Write(page []byte) (int, error) {
 }
 
 // Check is like Measure, but validates v.
-func (v Version) Check(anyOrder []byte, visit Visit) error {
-	w := newWalker(v.file, v.meta, anyOrder, visit)
+func (v Version) Check(layout Layout, visit Visit) error {
+	w := newWalker(v.file, v.meta, layout, visit)
 	if w.anyOrder == nil {
 		scan := new(ReadAhead).over(uintptr(unsafe.Pointer(&v.file[0])), uintptr(len(v.file)))
 		w.visit = func(bucket, key, value []byte) error {
-			scan.visit(key, value)
+			scan.request(key, len(key)+len(value))
 			return visit(bucket, key, value)
 		}
 	}
@@ -49,12 +49,12 @@ func (v Version) Check(anyOrder []byte, visit Visit) error {
 }
 
 // ForEach calls f for each key of a top-level bucket, in the order that is fastest to read, until f returns an error.
-// tx must be a read transaction, and the bucket must hold no buckets.
+// tx must be a read transaction, and the bucket's only nested buckets must be values that are out of line.
 func ForEach(tx *bbolt.Tx, bucket []byte, f func(key, value []byte) error) error {
 	if fitsInCache(tx.Size()) {
 		return new(ReadAhead).Cursor(tx.Bucket(bucket)).ForEach(f)
 	}
-	return VersionOf(tx).Check(bucket, func(in, key, value []byte) error {
+	return VersionOf(tx).Check(Layout{AnyOrder: bucket, OutOfLine: bucket}, func(in, key, value []byte) error {
 		if !bytes.Equal(in, bucket) {
 			return nil
 		}

@@ -42,19 +42,23 @@ type walker struct {
 	visit  Visit
 	bucket []byte // bucket is the name of the top-level bucket being traversed.
 
+	outOfLine []byte // outOfLine is Layout.OutOfLine.
+
 	// These fields serve files that do not fit into the page cache; see fileorder.go.
 	isCached     bool
 	anyOrder     []byte // anyOrder names the bucket whose leaves may be postponed, or is nil.
 	postponed    leafQueue
-	requestedEnd uint64 // requestedEnd is the page at which the last request for postponed pages ended.
+	values       pageQueue // values holds the postponed values that are out of line. The only bound of each is its key.
+	requestedEnd uint64    // requestedEnd is the page at which the last request for postponed pages ended.
 }
 
 // newWalker returns a walker for a file that is mapped into memory, and whose meta page is m.
-func newWalker(file []byte, m meta, anyOrder []byte, visit Visit) *walker {
+func newWalker(file []byte, m meta, layout Layout, visit Visit) *walker {
 	w := &walker{file: file, pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
+	w.outOfLine = layout.OutOfLine
 	w.isCached = fitsInCache(int64(len(file)))
 	if !w.isCached {
-		w.anyOrder = anyOrder
+		w.anyOrder = layout.AnyOrder
 	}
 	return w
 }
@@ -63,7 +67,7 @@ func ignoreKey(_, _, _ []byte) error { return nil }
 
 // checkTree validates the B+tree of the bbolt file f, starting at the root named in the meta page m. It returns the
 // number of pages in use. f must be at least as large as the size recorded in m.
-func checkTree(f *os.File, m meta, anyOrder []byte, visit Visit) (used int64, err error) {
+func checkTree(f *os.File, m meta, layout Layout, visit Visit) (used int64, err error) {
 	if visit == nil {
 		visit = ignoreKey
 	}
@@ -72,7 +76,7 @@ func checkTree(f *os.File, m meta, anyOrder []byte, visit Visit) (used int64, er
 		return 0, fmt.Errorf("cannot map the file into memory: %w", err)
 	}
 	defer func() { _ = unix.Munmap(file) }()
-	w := newWalker(file, m, anyOrder, visit)
+	w := newWalker(file, m, layout, visit)
 	if w.anyOrder == nil {
 		populate(file)
 	} else {
@@ -284,6 +288,9 @@ func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 	if flags&bucketFlag == 0 {
 		return w.visit(w.bucket, key, value)
 	}
+	if w.outOfLine != nil && bytes.Equal(w.bucket, w.outOfLine) {
+		return w.link(id, key, value)
+	}
 	if err := w.visit(w.bucket, key, nil); err != nil {
 		return err
 	}
@@ -306,15 +313,61 @@ func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 // inside validates the contents of a bbolt bucket. value is the encoded bucket, and id is the number of the leaf page
 // that holds it.
 func (w *walker) inside(id uint64, value []byte) error {
-	if len(value) < bucketSize {
-		return damaged(id, "has a bucket without a header")
-	}
-	if root := binary.NativeEndian.Uint64(value); root != 0 {
+	root, inline, err := parseBucket(id, value)
+	switch {
+	case err != nil:
+		return err
+	case root != 0:
 		return w.walk(root, nil, nil)
 	}
-	inline := value[bucketSize:]
-	if len(inline) < pageHeader {
-		return damaged(id, "has a bucket without a page")
-	}
 	return w.leaf(id, inline, nil, nil)
+}
+
+// parseBucket decodes a bucket in the leaf page id. It returns the bucket's root page, or 0 and the leaf that follows
+// the bucket's header.
+func parseBucket(id uint64, value []byte) (root uint64, inline []byte, err error) {
+	if len(value) < bucketSize {
+		return 0, nil, damaged(id, "has a bucket without a header")
+	}
+	root, inline = binary.NativeEndian.Uint64(value), value[bucketSize:]
+	if root == 0 && len(inline) < pageHeader {
+		return 0, nil, damaged(id, "has a bucket without a page")
+	}
+	return root, inline, nil
+}
+
+// link validates and visits the value of key, which is out of line, or postpones that. bucket is the encoded nested
+// bucket in the leaf page id.
+func (w *walker) link(id uint64, key, bucket []byte) error {
+	root, inline, err := parseBucket(id, bucket)
+	switch {
+	case err != nil:
+		return err
+	case root == 0:
+		return w.onlyValue(id, inline, key)
+	case w.postponeValue(root, key):
+		return nil
+	}
+	return w.valuePage(root, key)
+}
+
+// valuePage validates and visits the page id, which is the root of the nested bucket named key.
+func (w *walker) valuePage(id uint64, key []byte) error {
+	p, err := w.claim(id)
+	if err != nil {
+		return err
+	}
+	return w.onlyValue(id, p, key)
+}
+
+// onlyValue validates and visits the leaf p, which must hold the value of key, and nothing else.
+func (w *walker) onlyValue(id uint64, p, key []byte) error {
+	n, err := w.elements(id, p)
+	if err != nil {
+		return err
+	}
+	if n != 1 || binary.NativeEndian.Uint32(p[pageHeader:])&bucketFlag != 0 {
+		return damaged(id, "does not hold exactly one value")
+	}
+	return w.leaf(id, p, key, nil) // The first key of a leaf must equal its lower bound.
 }

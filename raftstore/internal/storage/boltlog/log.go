@@ -101,7 +101,8 @@ func (l *Log) Close() error {
 // size of the pages in use, in bytes.
 func check(path string, checkValue func(key, value []byte) error) (size, used int64, err error) {
 	buckets := make(map[string]bool)
-	size, used, err = boltfile.Measure(path, []byte(logsBucket), func(bucket, key, value []byte) error {
+	layout := boltfile.Layout{AnyOrder: []byte(logsBucket)}
+	size, used, err = boltfile.Measure(path, layout, func(bucket, key, value []byte) error {
 		switch {
 		case bucket == nil && value == nil:
 			buckets[string(key)] = true

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 const minute = 60 * 1000 // one minute, in milliseconds
@@ -41,7 +42,7 @@ func Lines(t testing.TB, m *state.Machine) (lines []string) {
 			}
 		}
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-			return b.ForEach(func(k, v []byte) error {
+			return new(boltfile.ReadAhead).Cursor(b).ForEach(func(k, v []byte) error {
 				if dead[string(k)] {
 					return nil
 				}

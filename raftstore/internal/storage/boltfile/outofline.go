@@ -1,0 +1,93 @@
+package boltfile
+
+import (
+	"bytes"
+	"fmt"
+
+	"go.etcd.io/bbolt"
+)
+
+// This file stores large values out of line, as PostgreSQL does with TOAST. bbolt splits no leaf with fewer than five
+// keys, and a transaction keeps each changed leaf in memory. A small change would therefore cost as much as the values
+// beside it. A value that is out of line lives in a nested bucket, so its leaf holds only a link. The invariants are:
+//
+//  1. The nested bucket has the value's key as its name, and as its only key. Any other nested bucket is damaged.
+//  2. Readers accept a value of any size in either layout. They use Get, a Cursor, or a walker with Layout.OutOfLine.
+//  3. A damaged bucket is never deleted, because the pages that it names may belong to other values.
+
+// errNestedBucket reports a violation of the first invariant.
+var errNestedBucket = fmt.Errorf("%w: a nested bucket does not hold exactly its own value", ErrDamaged)
+
+// IsLarge reports whether value should be stored out of line in b. It should if it takes more than half a page. No leaf
+// then exceeds three pages.
+func IsLarge(b *bbolt.Bucket, value []byte) bool { return len(value) > b.Tx().DB().Info().PageSize/2 }
+
+// PutOutOfLine stores value in a nested bucket of b. The key must not exist in b.
+func PutOutOfLine(b *bbolt.Bucket, key, value []byte) error {
+	nested, err := b.CreateBucket(key)
+	if err != nil {
+		return err
+	}
+	return nested.Put(key, value)
+}
+
+// Get is like [bbolt.Bucket.Get], but also finds a value that is out of line. For a damaged nested bucket, it returns
+// an empty value, which is not nil and fails any checksum.
+func Get(b *bbolt.Bucket, key []byte) []byte {
+	if value := b.Get(key); value != nil {
+		return value
+	}
+	return getOutOfLine(b, key)
+}
+
+// getOutOfLine is like Get, for a key that has no value in its leaf.
+func getOutOfLine(b *bbolt.Bucket, key []byte) []byte {
+	nested := b.Bucket(key)
+	if nested == nil {
+		return nil
+	}
+	if value := onlyValue(nested, key); value != nil {
+		return value
+	}
+	return []byte{}
+}
+
+// onlyValue returns the value of key in the nested bucket, or nil unless the bucket holds exactly that value.
+func onlyValue(nested *bbolt.Bucket, key []byte) []byte {
+	c := nested.Cursor()
+	first, value := c.First()
+	second, _ := c.Next()
+	if !bytes.Equal(first, key) || second != nil {
+		return nil
+	}
+	return value
+}
+
+// Delete deletes the key at the cursor c, in either layout. key and value are what the cursor has returned for it.
+func Delete(c *bbolt.Cursor, key, value []byte) error {
+	if value != nil {
+		return c.Delete()
+	}
+	b := c.Bucket()
+	if onlyValue(b.Bucket(key), key) == nil {
+		return errNestedBucket
+	}
+	return b.DeleteBucket(key)
+}
+
+// PrefetchOutOfLine asks the kernel for the first page of each value among keys that is out of line. Even a deletion
+// reads that page. Call Prefetch first, because PrefetchOutOfLine waits for the leaves. b must belong to a read
+// transaction, because a write transaction keeps every bucket that it has opened in memory.
+func PrefetchOutOfLine(b *bbolt.Bucket, keys [][]byte) {
+	if fitsInCache(b.Tx().Size()) {
+		return
+	}
+	info := b.Tx().DB().Info()
+	pages := uint64(b.Tx().Size()) / uint64(info.PageSize)
+	for _, key := range keys {
+		nested := b.Bucket(key)
+		if nested != nil && uint64(nested.Root()) < pages {
+			willNeed(info.Data+uintptr(nested.Root())*uintptr(info.PageSize), uintptr(info.PageSize))
+		}
+	}
+}
