@@ -40,19 +40,21 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	m.extendHash(index, term, data, before)
 	m.feed.Commit(index, m.feedStamp())
 	m.startAudit()
-	if m.backlog.dirty.bytes > m.earlyFlushBytes() {
+	if m.backlog.dirty.bytes > m.earlyFlushBytes() || m.hasManyChanges() {
 		m.flusher.flushSoon()
 	}
 	return results, nil
 }
 
-// mustFlush reports whether the log entry in data must wait for the background flusher. There are two reasons to wait:
+// mustFlush reports whether the log entry in data must wait for the background flusher. There are three reasons to wait:
 //   - Too much data is unflushed.
+//   - The next flush already has as many changes as the memory allows; see flushlimit.go.
 //   - The entry could use up the free generation numbers. Emptying a namespace takes one, and the old number becomes
 //     free again only when the flusher has deleted its items from the state file.
 func (m *Machine) mustFlush(data []byte) bool {
 	mayWait := m.opts.HoldBytes < math.MaxInt
-	return mayWait && (m.backlog.bytes > m.opts.HoldBytes || m.c.mayRunOut(data))
+	isBacklogFull := m.backlog.bytes > m.opts.HoldBytes || m.backlog.dirty.count > m.maxChanges()
+	return mayWait && (isBacklogFull || m.c.mayRunOut(data))
 }
 
 func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // sessionsIn returns the raw keys and values of db's sessions bucket.
@@ -18,13 +19,30 @@ func sessionsIn(t *testing.T, db *bbolt.DB) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
 	err := db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(sessionsBucket).ForEach(func(k, v []byte) error {
+		return boltfile.ForEach(tx, sessionsBucket, func(k, v []byte) error {
 			all[string(k)] = string(v)
 			return nil
 		})
 	})
 	testutil.OK(t, err)
 	return all
+}
+
+// newCompaction returns a compaction of m that the test performs step by step.
+func newCompaction(t *testing.T, m *Machine) *compaction {
+	t.Helper()
+	to, err := openFile(filepath.Join(t.TempDir(), "copy.db"), true)
+	testutil.OK(t, err)
+	t.Cleanup(func() { to.Close() })
+	m.journal = &compaction{m: m, from: m.db, to: to, path: to.Path()}
+	return m.journal
+}
+
+// lastTransaction returns the ID of the last write transaction on db.
+func lastTransaction(t *testing.T, db *bbolt.DB) (id int) {
+	t.Helper()
+	testutil.OK(t, db.View(func(tx *bbolt.Tx) error { id = tx.ID(); return nil }))
+	return id
 }
 
 // TestCopyTracksChanges checks that a compaction picks up changes that are made while it copies the state file. Only a
@@ -47,11 +65,7 @@ func TestCopyTracksChanges(t *testing.T) {
 	const n = largeBatchKeys / 2
 	change(n, 5*n, 1, add)
 
-	to, err := openFile(filepath.Join(t.TempDir(), "copy.db"), true)
-	testutil.OK(t, err)
-	defer to.Close()
-	c := &compaction{m: m, from: m.db, to: to}
-	m.journal = c
+	c := newCompaction(t, m)
 	next, err := c.copyFrom(nil)
 	if err != nil || next == nil {
 		t.Fatal(next, err)
@@ -85,7 +99,7 @@ func TestCopyTracksChanges(t *testing.T) {
 	}
 	change(0, n, 3, remove)
 	repeat(c.take())
-	if got, want := sessionsIn(t, to), sessionsIn(t, m.db); !maps.Equal(got, want) || len(got) < n {
+	if got, want := sessionsIn(t, c.to), sessionsIn(t, m.db); !maps.Equal(got, want) || len(got) < n {
 		t.Errorf("the copy has %d sessions, the file %d", len(got), len(want))
 	}
 	m.journal = nil
@@ -95,19 +109,12 @@ func TestCopyTracksChanges(t *testing.T) {
 // ErrBehind if a large backlog does not shrink.
 func TestCatchUp(t *testing.T) {
 	m := newMachine(t, manualFlush)
-	to, err := openFile(filepath.Join(t.TempDir(), "copy.db"), true)
-	testutil.OK(t, err)
-	defer to.Close()
-	c := &compaction{m: m, from: m.db, to: to}
+	c := newCompaction(t, m)
 	list := func(n int) (keys [][keySize]byte) {
 		for i := range n {
 			keys = append(keys, sessionKey(uint64(i), 1), sessionKey(uint64(i), 1))
 		}
 		return keys
-	}
-	transactions := func() (n int) {
-		testutil.OK(t, to.View(func(tx *bbolt.Tx) error { n = tx.ID(); return nil }))
-		return n
 	}
 	for name, tt := range map[string]struct {
 		// lists holds the number of changed keys that each round of recopying finds. Its final element applies to all
@@ -127,12 +134,12 @@ func TestCatchUp(t *testing.T) {
 			largeBatchKeys / 4 / smallBatchKeys * catchUpRounds, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			before, rounds := transactions(), 0
+			before, rounds := lastTransaction(t, c.to), 0
 			err := c.catchUp(t.Context(), func() [][keySize]byte {
 				rounds++
 				return list(tt.lists[min(rounds, len(tt.lists))-1])
 			})
-			if n := transactions() - before; err != tt.want || rounds != tt.rounds || n != tt.transactions {
+			if n := lastTransaction(t, c.to) - before; err != tt.want || rounds != tt.rounds || n != tt.transactions {
 				t.Errorf("%v, %d rounds, %d transactions", err, rounds, n)
 			}
 		})

@@ -27,14 +27,18 @@ func drainSnapshot(m *Machine) (int64, error) {
 }
 
 // TestSumFollowsEveryWrite checks that no way of writing the state file causes a false report of damage, before, during
-// or after the rise to level.FileSums.
+// or after the rises to level.FileSums and level.OutOfLine.
 func TestSumFollowsEveryWrite(t *testing.T) {
 	for seed := range uint64(3) {
 		g, m := newGenerator(seed), newMachine(t, manualFlush)
 		for i := range 400 {
+			if i == 250 {
+				g.useOutOfLine(t)
+			}
 			h, ops := g.entry()
-			if h.Version = level.FileSums - 1; i > 100 {
-				h.Version = level.FileSums
+			h.Version = max(h.Version, level.FileSums-1)
+			if i > 100 {
+				h.Version = max(h.Version, level.FileSums)
 			}
 			m.SetMembers(fmt.Append(nil, i))
 			applyNext(t, m, h, ops...)

@@ -17,6 +17,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -205,6 +206,37 @@ type generator struct {
 	restore        string     // ID of the restore in progress
 	staged         uint64     // staged is the number of items that the restore in progress has delivered.
 	stored         uint64     // newest record version, set by the test
+	keys           *seal.Keys // keys is nil until useOutOfLine is called.
+}
+
+// useOutOfLine makes the generator use level.OutOfLine, with some large values and some sealed records. The store then
+// has no limits, because the leader chooses the victims at that level.
+func (g *generator) useOutOfLine(t testing.TB) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "key")
+	_, err := seal.Create(path, time.Hour, time.Now())
+	testutil.OK(t, err)
+	g.keys, err = seal.Open(path)
+	testutil.OK(t, err)
+	t.Cleanup(g.keys.Close)
+}
+
+// randomSize returns the size of a value. One in eight is near or above the size from which values are out of line.
+func randomSize(r *rand.Rand) int {
+	switch r.IntN(16) {
+	case 0:
+		return pageSize/2 - r.IntN(60)
+	case 1:
+		return pageSize/2 + r.IntN(pageSize/4)
+	}
+	return r.IntN(300)
+}
+
+func (g *generator) size() int {
+	if g.keys != nil {
+		return min(randomSize(g.r), wire.MaxData-1)
+	}
+	return g.r.IntN(300)
 }
 
 func newGenerator(seed uint64) *generator {
@@ -232,6 +264,9 @@ func (g *generator) entry() (entry.Header, []entry.Op) {
 	}
 	if g.r.IntN(3) > 0 {
 		h.Bytes = 4000
+	}
+	if g.keys != nil {
+		h = entry.Header{Stamp: g.stamp, Version: level.OutOfLine}
 	}
 	var ops []entry.Op
 	for range g.r.IntN(8) {
@@ -284,7 +319,7 @@ func (g *generator) op() entry.Op {
 		op.Kind = entry.Remove
 	default:
 		op.Timeout = []uint64{0, 1, 40, 400, 3000, 600_000}[g.r.IntN(6)]
-		op.Data = make([]byte, 1+g.r.IntN(300))
+		op.Data = make([]byte, 1+g.size())
 		for i := range op.Data {
 			op.Data[i] = byte(g.r.Uint32())
 		}
@@ -313,7 +348,11 @@ func (g *generator) onRecord() entry.Op {
 		op.Flags, op.Keep = g.r.Uint32(), g.r.IntN(4) == 0
 		op.Reseal = op.Keep && g.r.IntN(2) == 0
 		op.Timeout = []uint64{0, 1, 400, 600_000, 1 << 40}[g.r.IntN(5)]
-		op.Data = make([]byte, g.r.IntN(300))
+		op.Data = make([]byte, g.size())
+		if g.keys != nil && op.Timeout == 0 && !op.Keep {
+			op.Data, _ = g.keys.Seal(nil, 0, op.ID, op.Data, seal.Forever) // The machine refuses a failed result.
+			op.Sealed = true
+		}
 		if g.r.IntN(4) == 0 {
 			op.ID = append(op.ID, make([]byte, 200)...)
 		}
@@ -338,7 +377,7 @@ func (g *generator) parts() (b []byte) {
 		if p.Do == wire.DoStore {
 			p.Record = wire.Record{Value: op.Data, Flags: op.Flags, KeepExpiry: op.Keep, Type: wire.Type(g.r.IntN(5)),
 				Timeout: time.Duration(min(op.Timeout, 1<<40)) * time.Millisecond}
-			p.Reseal = op.Reseal
+			p.Reseal, p.Sealed = op.Reseal, op.Sealed
 		}
 		b = entry.AppendPart(b, &p)
 	}

@@ -121,7 +121,7 @@ func (m *Machine) releaseValue(s *space, r ref) {
 	s.sealedBy[x.ring]--
 	switch x.place {
 	case inMemory:
-		m.backlog.addBytes(-int(x.size))
+		m.backlog.cancelAdd(x.size)
 	case onDisk:
 		m.cache.invalidate(x.seq)
 		m.discard(sessionKey(x.expiry, x.seq), x.bytes())

@@ -364,7 +364,11 @@ func TestAgainstModel(t *testing.T) {
 			g, want := newGenerator(seed), newModel()
 			m := newMachine(t, manualFlush)
 			var log [][]byte
-			for i := range 1500 {
+			outOfLine := 0
+			for i := range 2200 {
+				if i == 1500 {
+					g.useOutOfLine(t)
+				}
 				h, ops := g.entry()
 				log = append(log, encode(h, ops...))
 				index := uint64(len(log))
@@ -382,6 +386,7 @@ func TestAgainstModel(t *testing.T) {
 				if g.r.IntN(60) == 0 {
 					m.sweep()
 					flush(t, m)
+					outOfLine += countOutOfLine(t, m.db)
 				}
 				if g.r.IntN(150) == 0 {
 					m = crash(t, m, log) // simulate a crash, which sometimes directly follows a flush
@@ -391,6 +396,9 @@ func TestAgainstModel(t *testing.T) {
 				}
 			}
 			want.check(t, m)
+			if outOfLine == 0 {
+				t.Errorf("seed %d: no value was stored out of line", seed)
+			}
 			if want.forgotten == 0 {
 				t.Errorf("seed %d: no client session was ever forgotten", seed)
 			}
@@ -414,7 +422,10 @@ func TestDeterminism(t *testing.T) {
 	g := newGenerator(seed)
 	calm, busy := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	var log [][]byte
-	for range 1000 {
+	for i := range 1000 {
+		if i == 700 {
+			g.useOutOfLine(t)
+		}
 		h, ops := g.entry()
 		log = append(log, encode(h, ops...))
 		index := uint64(len(log))

@@ -125,6 +125,9 @@ func TestSalvageOfIntactFile(t *testing.T) {
 	}
 	describe := func(r backup.Record) string { return fmt.Sprint(r) }
 	for round := range 30 {
+		if round == 15 {
+			g.useOutOfLine(t)
+		}
 		applyRandom()
 		now, _ := m.Clock()
 		var lost atomic.Uint64

@@ -6,10 +6,15 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+	"github.com/distcache/distcache/wire"
 )
 
 // TestUnreadableDisk checks that a disk read error is reported with the file's path and offset, when streaming a
@@ -54,8 +59,12 @@ func TestFlushThatWasLost(t *testing.T) {
 	m := openAt(t, filepath.Join(disk.Dir, "state.db"), opts)
 	data := strings.Repeat("x", 10000)
 	put := func(from, to int) {
+		h := at(1)
+		if from > 0 { // The lost flush also raises the file's format.
+			h = withOutOfLine
+		}
 		for i := from; i < to; i++ {
-			applyNext(t, m, at(1), addOp(fmt.Sprint("id", i), 1000+uint64(i), data))
+			applyNext(t, m, h, addOp(fmt.Sprint("id", i), 1000+uint64(i), data))
 		}
 	}
 	put(0, 100)
@@ -82,5 +91,48 @@ func TestFlushThatWasLost(t *testing.T) {
 	m = openAt(t, m.path, manualFlush)
 	if got := dump(t, m); got != want {
 		t.Errorf("the state differs after reopening: %d sessions", m.Len())
+	}
+}
+
+// TestUnreadableValueOutOfLine checks that an unreadable block of a value that is out of line affects only that value.
+// The test protects the block in the memory mapping. Truncating the file, as TestUnreadableBlock does, would also cut
+// off the leaves and the root, which bbolt writes after the values.
+func TestUnreadableValueOutOfLine(t *testing.T) {
+	m := newMachine(t, manualFlush)
+	const records, unreadable = 100, 40
+	for i := range records {
+		applyNext(t, m, withOutOfLine, changeOf(partOf(wire.DoStore, fmt.Sprint(i), []byte(largeValue), 0)))
+	}
+	flush(t, m)
+	m.cache.clear()
+	key := keysInFile(t, m)[unreadable]
+	var offset int64
+	testutil.OK(t, m.db.View(func(tx *bbolt.Tx) error {
+		offset = int64(tx.Bucket(sessionsBucket).Bucket(key[:]).Root()) * int64(pageSize)
+		return nil
+	}))
+	_, _, errno := unix.Syscall(unix.SYS_MPROTECT, m.db.Info().Data+uintptr(offset), uintptr(pageSize), unix.PROT_NONE)
+	if errno != 0 {
+		t.Fatal(errno)
+	}
+	namesTheBlock := func(err error) bool {
+		var block *boltfile.UnreadableError
+		return errors.As(err, &block) && block.At >= offset && block.At < offset+int64(pageSize)
+	}
+	for i := range records {
+		d, _, err := m.Get(Records, fmt.Append(nil, i), 1)
+		if i == unreadable && !namesTheBlock(err) || i != unreadable && string(d.Bytes) != largeValue {
+			t.Errorf("record %d has %d bytes: %v", i, len(d.Bytes), err)
+		}
+	}
+	if err := m.VerifyFile(t.Context(), new(atomic.Uint64)); !namesTheBlock(err) {
+		t.Errorf("checking the file: %v", err)
+	}
+	m.LimitGarbage(0)
+	applyNext(t, m, withOutOfLine, changeOf(partOf(wire.DoErase, fmt.Sprint(unreadable+1), nil, 0)))
+	flush(t, m)
+	applyNext(t, m, withOutOfLine, changeOf(partOf(wire.DoErase, fmt.Sprint(unreadable), nil, 0)))
+	if err := m.Flush(); !namesTheBlock(err) {
+		t.Errorf("deleting the value: %v", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // keysOf returns the keys of itemsBucket as Version.Check visits them.
 func keysOf(v Version, anyOrder []byte) (keys []string, err error) {
-	err = v.Check(anyOrder, func(bucket, key, _ []byte) error {
+	err = v.Check(Layout{AnyOrder: anyOrder}, func(bucket, key, _ []byte) error {
 		if bytes.Equal(bucket, itemsBucket) {
 			keys = append(keys, string(key))
 		}
