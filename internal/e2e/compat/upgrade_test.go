@@ -47,6 +47,7 @@ func TestUpgrades(t *testing.T) {
 			t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
 			t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 			t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now.bin) })
+			t.Run("held level", func(t *testing.T) { upgradeHeld(t, before, now) })
 		})
 	}
 	t.Run("now to next", func(t *testing.T) {

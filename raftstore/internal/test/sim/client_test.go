@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -79,6 +80,10 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 			timeout = time.Duration(30+rng.IntN(200)) * time.Millisecond
 		}
 		size, cond := 8+rng.IntN(120), rng.IntN(8)
+		// Some values are stored out of line, and some just fit into a leaf. A size limit would refuse them.
+		if rng.IntN(8) == 0 && h.s.maxBytes == 0 {
+			size += os.Getpagesize()/2 - 100
+		}
 		h.s.think(time.Duration(pause) * time.Millisecond)
 		p := h.s.nodes[where%len(h.s.nodes)].running()
 		for i := range h.s.nodes {

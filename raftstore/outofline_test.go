@@ -1,0 +1,106 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+	"github.com/distcache/distcache/wire"
+)
+
+// mixedValue returns the value of record i. The sizes lie on both sides of the threshold for storing a value out of
+// line, and some cross it when they are encrypted.
+func mixedValue(i int) []byte {
+	sizes := []int{10, os.Getpagesize()/2 - 100 + i, 3 * os.Getpagesize()}
+	return bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])
+}
+
+func putMixed(t *testing.T, n *testcluster.Node, from, to int) {
+	t.Helper()
+	for i := from; i < to; i++ {
+		_, err := n.Put(rafttest.Ctx(t), fmt.Append(nil, i), wire.Record{Value: mixedValue(i)}, wire.Condition{})
+		testutil.OK(t, err)
+	}
+}
+
+// wantMixed checks that all nodes have the same state, which holds the given number of records of putMixed.
+func wantMixed(t *testing.T, c *testcluster.Cluster, records int) {
+	t.Helper()
+	rafttest.WantSameState(t, c)
+	leader := c.Leader()
+	rafttest.WantVerdicts(t, leader, "ok ok ok")
+	for i := range records {
+		r, err := leader.Load(rafttest.Ctx(t), fmt.Append(nil, i), true)
+		if err != nil || !bytes.Equal(r.Value, mixedValue(i)) {
+			t.Fatalf("record %d has %d bytes: %v", i, len(r.Value), err)
+		}
+	}
+}
+
+// TestLayoutChangesDuringASnapshot raises the level while a follower receives a snapshot in the older layout, and stops
+// the other follower meanwhile.
+func TestLayoutChangesDuringASnapshot(t *testing.T) {
+	testutil.LargeButRaced(t)
+	rafttest.PlainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
+		c := testcluster.Start(t, 3, change, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
+		holder, away := c.Nodes["n1"], c.Nodes["n3"]
+		away.Stop()
+		behind := c.Leader().Status().LastIndex
+		putMixed(t, c.Leader(), 0, 60)
+		rafttest.TrimLogsPast(t, behind, c.Running()...)
+		holder.Config.HoldLevel = false
+		holder.Restart()
+		leader := c.Leader()
+		other := c.Others(leader)[0]
+
+		transfer := rafttest.StartWithPausedSnapshot(t, away, 100_000)
+		testutil.Eventually(t, "the level has risen", func() bool { return leader.Status().Level == level.Newest })
+		putMixed(t, leader, 30, 90)
+		other.Stop()
+		transfer.Release()
+		rafttest.WaitForSnapshot(t, away, behind)
+		other.Start()
+		wantMixed(t, c, 90)
+
+		// The nodes now have different layouts.
+		_, err := away.Compact(rafttest.Ctx(t))
+		testutil.OK(t, err)
+		away.Restart()
+		wantMixed(t, c, 90)
+	})
+}
+
+// TestResealingChangesTheLayout encrypts records that were stored in the older layout, and then replaces the key ring.
+func TestResealingChangesTheLayout(t *testing.T) {
+	testutil.LargeButRaced(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = true })
+		putMixed(t, c.Leader(), 0, 90)
+		keys := rafttest.NewKeyring(t, time.Hour)
+		for _, n := range c.Running() {
+			keys.Install(&n.Config)
+			n.Config.HoldLevel = false
+			n.Restart()
+		}
+		for rings := 1; rings <= 2; rings++ {
+			newest := rafttest.RingIDs(t, keys.Path)[rings-1]
+			testutil.Eventually(t, "all records have the newest key ring", func() bool {
+				st := c.Leader().Status()
+				return st.Level == level.Newest && st.SealsWith == newest && st.OlderRecords+st.Plain == 0
+			})
+			wantMixed(t, c, 90)
+			_, err := raftstore.AddSealRing(keys.Path, time.Hour)
+			testutil.OK(t, err)
+			for _, n := range c.Running() {
+				rafttest.ReloadSealKey(t, n, keys.Path)
+			}
+		}
+	})
+}
