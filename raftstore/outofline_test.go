@@ -3,7 +3,6 @@ package raftstore_test
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -15,17 +14,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// mixedValue returns the value of record i. The sizes lie on both sides of the threshold for storing a value out of
-// line, and some cross it when they are encrypted.
-func mixedValue(i int) []byte {
-	sizes := []int{10, os.Getpagesize()/2 - 100 + i, 3 * os.Getpagesize()}
-	return bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])
-}
-
 func putMixed(t *testing.T, n *testcluster.Node, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
-		_, err := n.Put(rafttest.Ctx(t), fmt.Append(nil, i), wire.Record{Value: mixedValue(i)}, wire.Condition{})
+		record := wire.Record{Value: rafttest.MixedValue(i)}
+		_, err := n.Put(rafttest.Ctx(t), fmt.Append(nil, i), record, wire.Condition{})
 		testutil.OK(t, err)
 	}
 }
@@ -38,7 +31,7 @@ func wantMixed(t *testing.T, c *testcluster.Cluster, records int) {
 	rafttest.WantVerdicts(t, leader, "ok ok ok")
 	for i := range records {
 		r, err := leader.Load(rafttest.Ctx(t), fmt.Append(nil, i), true)
-		if err != nil || !bytes.Equal(r.Value, mixedValue(i)) {
+		if err != nil || !bytes.Equal(r.Value, rafttest.MixedValue(i)) {
 			t.Fatalf("record %d has %d bytes: %v", i, len(r.Value), err)
 		}
 	}

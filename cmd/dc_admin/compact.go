@@ -17,8 +17,9 @@ func compactCommand() *command {
 peak to return that space to the file system. The node copies its state file without the free space
 and trims its Raft log. It keeps serving meanwhile.
 
-First check that the free disk space exceeds the reserve (dc_server -disk-reserve) plus 1.5 times
-the live data. With less space, writes can be refused while the copy is made.
+First check that the free disk space exceeds the reserve (dc_server -disk-reserve) plus 2.1 times
+the live data. Count at least 100 bytes per key. With less space, writes can be refused while the
+copy is made.
 
 Compaction takes one to two times as long as a backup. On a slow disk it pauses for client requests.
 Compact one node at a time, and the leader last. While a node compacts, no node can join or leave

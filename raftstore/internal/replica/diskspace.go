@@ -223,8 +223,9 @@ func (w diskWatch) measureSpareSpace() {
 		return
 	}
 	reserve := max(w.settings.DiskReserve, min(defaultReserve, all/smallDiskDivisor))
-	data := int64(w.State.Bytes())
-	w.Log.SetSpareSpace(free - 2*reserve - data - data/fragmentationDivisor)
+	// A value may take twice its size in whole pages, even if it takes less in the current file. Tiny items take more.
+	secondFile := max(2*int64(w.State.Bytes()), w.State.UsedFileBytes())
+	w.Log.SetSpareSpace(free - 2*reserve - secondFile)
 }
 
 // measureDrainSpace records how many bytes this node can still write on a nearly full disk, where only operations that

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -33,7 +35,13 @@ func onSmallDisk(t *testing.T) func(*raftstore.Config) {
 // writeSteadily makes the given number of writes of 20 kB to a number of keys. It fails the test if one is refused.
 func writeSteadily(t *testing.T, n *testcluster.Node, writes, keys int) {
 	t.Helper()
-	record := wire.Record{Value: make([]byte, 20_000)}
+	writeValuesSteadily(t, n, writes, keys, 20_000)
+}
+
+// writeValuesSteadily is like writeSteadily, but writes values of the given size.
+func writeValuesSteadily(t *testing.T, n *testcluster.Node, writes, keys, size int) {
+	t.Helper()
+	record := wire.Record{Value: make([]byte, size)}
 	for i := range writes {
 		_, err := n.Put(t.Context(), fmt.Append(nil, "key", i%keys), record, wire.Condition{})
 		testutil.OK(t, err)
@@ -177,6 +185,58 @@ func TestEveryMemberNamesTheDiskLimit(t *testing.T) {
 		for _, n := range c.Running() {
 			if got := n.Status().Databases.List()[0].Evicting; !strings.Contains(got, dblimit.EnlargeDisks) {
 				t.Errorf("%s warns %q", n.Config.Name, got)
+			}
+		}
+	})
+}
+
+// TestDiskLimitAllowsForPartlyFilledPages checks that a cache evicts before it causes a refusal, although each of its
+// values leaves half of its pages empty.
+func TestDiskLimitAllowsForPartlyFilledPages(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, onSmallDisk(t))
+		defer c.Stop()
+		n := c.Leader()
+		testutil.FillDisk(t, filepath.Dir(n.Config.Dir), n.Status().DiskFree-(7<<19))
+		size := os.Getpagesize() + 100
+		writes := (6 << 20) / size
+		writeValuesSteadily(t, n, writes, writes, size)
+	})
+}
+
+// TestMixedValuesOnAFullDisk fills the disk with values in both layouts of the state file. When another program has
+// taken the rest of the disk, deletions and a restart must still work, and lose no other value.
+func TestMixedValuesOnAFullDisk(t *testing.T) {
+	testutil.Large(t)
+	rafttest.PlainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
+		c := testcluster.Start(t, 1, onSmallDisk(t), change)
+		defer c.Stop()
+		n := c.Leader()
+		testutil.FillDisk(t, filepath.Dir(n.Config.Dir), 7<<20)
+		stored := 0
+		for ; ; stored++ {
+			record := wire.Record{Value: rafttest.MixedValue(stored)}
+			if _, err := n.Put(t.Context(), fmt.Append(nil, stored), record, wire.Condition{}); err != nil {
+				break
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		if trouble := n.Status().DiskTrouble; stored < 100 || !strings.Contains(trouble, diskfault.OwnDiskFull) {
+			t.Fatalf("write %d failed, and the status says %q", stored, trouble)
+		}
+		disk := filepath.Dir(n.Config.Dir)
+		testutil.OK(t, os.Rename(filepath.Join(disk, "filler"), filepath.Join(disk, "first filler")))
+		testutil.FillDisk(t, disk, 0)
+		for i := 0; i < stored; i += 2 {
+			testutil.OK(t, n.Erase(t.Context(), fmt.Append(nil, i), wire.Condition{}))
+			time.Sleep(20 * time.Millisecond)
+		}
+		n.Restart()
+		for i := range stored {
+			r, err := c.Leader().Load(t.Context(), fmt.Append(nil, i), true)
+			if i%2 == 0 && err != wire.NotOK || i%2 == 1 && !bytes.Equal(r.Value, rafttest.MixedValue(i)) {
+				t.Fatalf("record %d has %d bytes: %v", i, len(r.Value), err)
 			}
 		}
 	})

@@ -1,8 +1,10 @@
 package rafttest
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -86,4 +88,11 @@ func DialRedis(t *testing.T, s store.Records) fronttest.Client {
 	server, err := resp.New(resp.Config{Store: s})
 	testutil.OK(t, err)
 	return fronttest.Host(t, server)()
+}
+
+// MixedValue returns the value of test record i. The sizes lie on both sides of the threshold for storing a value out
+// of line, and some cross it when they are encrypted.
+func MixedValue(i int) []byte {
+	sizes := []int{10, os.Getpagesize()/2 - 100 + i%100, 3 * os.Getpagesize()}
+	return bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])
 }
