@@ -21,7 +21,8 @@ func restoreCommand() *command {
 		summary:  "restore a backup into the cluster",
 		about: `Atomically loads the sessions and records of a backup into this node's cluster. Entries that have
 expired by the cluster's clock are skipped. The restore is refused if the cluster has data, or
-receives data during the restore. Use -discard to replace that data.
+receives data during the restore. Use -discard to replace that data. Every node then holds both the
+old keys and the backup's keys until the restore ends, and may be killed if it lacks the memory.
 
 A damaged or invalid file is refused before anything changes. Clients see none of the backup until
 the restore commits, and then see all of it. Interrupting the upload changes nothing, and a change
