@@ -174,7 +174,7 @@ func (r *request) receive(conn *workload.Conn) error {
 
 // await polls done until it returns true or an error, or until ctx ends. what describes the awaited event.
 func await(ctx context.Context, what string, done func() (bool, error)) error {
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		if ok, err := done(); ok || err != nil {

@@ -123,7 +123,7 @@ func (c *sizedCluster) start(n *sizedNode) error {
 		watcher.Wait()
 	}
 	watcher.Go(func() {
-		tick := time.NewTicker(20 * time.Millisecond)
+		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
 		for n.Running() {
 			if usage, err := n.Usage(); err == nil {

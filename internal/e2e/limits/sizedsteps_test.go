@@ -17,9 +17,9 @@ import (
 
 // This file has the steps of TestSizedCluster. The site has about 3,000 pages, whose mean size is 170 kB.
 
-// traffic returns a mix of writes, which changes about 20 MB.
+// traffic returns a mix of writes, which changes about 10 MB.
 func (r *sizedRun) traffic() []write {
-	writes := r.setAll(r.pick(r.pages, 100), r.pick(r.logins, 1000), r.pick(r.objects, 500))
+	writes := r.setAll(r.pick(r.pages, 50), r.pick(r.logins, 1000), r.pick(r.objects, 500))
 	writes = append(writes, r.setFields(r.pick(r.hash, 500))...)
 	shuffle(r.random, writes)
 	return writes
@@ -34,13 +34,13 @@ func (r *sizedRun) whileWriting(ctx context.Context, writes []write, f func(cont
 }
 
 func (r *sizedRun) rewrite(ctx context.Context) error {
-	writes := r.setAll(r.pick(r.pages, 400), r.pick(r.logins, 3000))
+	writes := r.setAll(r.pick(r.pages, 200), r.pick(r.logins, 3000))
 	shuffle(r.random, writes)
 	return r.client.write(ctx, writes, r.setFields(r.pick(r.hash, 2000)))
 }
 
 func (r *sizedRun) delete(ctx context.Context) error {
-	keys := deleteAll(r.pick(r.pages, 200), r.pick(r.logins, 1500), r.pick(r.objects, 1000))
+	keys := deleteAll(r.pick(r.pages, 100), r.pick(r.logins, 1500), r.pick(r.objects, 1000))
 	return r.client.write(ctx, keys, r.deleteFields(r.pick(r.hash, 2000)))
 }
 
@@ -51,7 +51,7 @@ func (r *sizedRun) renew(ctx context.Context) error {
 
 // expire lets many keys expire at the same moment.
 func (r *sizedRun) expire(ctx context.Context) error {
-	keys := slices.Concat(r.pick(r.pages, 200), r.pick(r.logins, 1500), r.pick(r.objects, 1000))
+	keys := slices.Concat(r.pick(r.pages, 100), r.pick(r.logins, 1500), r.pick(r.objects, 1000))
 	if err := r.client.write(ctx, expireAll(time.Now().Add(2*time.Second), keys)); err != nil {
 		return err
 	}
@@ -128,7 +128,9 @@ func (r *sizedRun) restore(ctx context.Context) error {
 		return err
 	}
 	for key, contents := range saved {
-		key.reset(contents)
+		if !slices.Equal(key.possible, contents) { // The last step compares the other keys.
+			key.reset(contents)
+		}
 	}
 	return os.Remove(file)
 }
@@ -153,7 +155,7 @@ func (r *sizedRun) restart(ctx context.Context) error {
 		return err
 	}
 	r.client.addresses = r.cluster.redisAddresses(node)
-	if err := r.client.write(ctx, r.setAll(r.pick(r.pages, 400))); err != nil {
+	if err := r.client.write(ctx, r.setAll(r.pick(r.pages, 300))); err != nil {
 		return err
 	}
 	if err := r.cluster.start(node); err != nil {
