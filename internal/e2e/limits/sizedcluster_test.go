@@ -23,6 +23,10 @@ import (
 // With 48 MiB of caches and 83 MiB of garbage, a node needs 198 MiB. The timeouts suit a busy machine.
 var sizedFlags = []string{"-sessions", "200000", "-heartbeat", "2s", "-timeout", "20s"}
 
+// sealEpoch is long, so that most new TTLs stay in the epoch of the old TTL. Only then is a renewal a touch: a small
+// entry of the Raft log, for which every node moves the value within its state file.
+const sealEpoch = "24h"
+
 // A sizedNode is a dc_server in a cgroup of its own, which limits it to memoryLimit.
 type sizedNode struct {
 	*procs.Server
@@ -58,7 +62,7 @@ func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster 
 	c.bin, err = testutil.Programs(t.TempDir(), "dc_server", "dc_admin")
 	testutil.OK(t, err)
 	c.keyFile = filepath.Join(c.dir, "seal.key")
-	testutil.OK(t, c.dcAdmin(t.Context(), "seal-key", c.keyFile))
+	testutil.OK(t, c.dcAdmin(t.Context(), "seal-key", c.keyFile, "-epoch", sealEpoch))
 	return c
 }
 

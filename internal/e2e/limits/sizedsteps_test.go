@@ -199,7 +199,7 @@ func (r *sizedRun) addRing(ctx context.Context) error {
 		return err
 	}
 	r.oldRing = status.SealsWith
-	if err := r.cluster.changeKeyFile(ctx, "-add"); err != nil {
+	if err := r.cluster.changeKeyFile(ctx, "-add", "-epoch", sealEpoch); err != nil {
 		return err
 	}
 	return r.cluster.awaitAll(ctx, "the new key ring", r.usesNewRing)
