@@ -6,8 +6,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -46,7 +48,10 @@ func TestSizedCluster(t *testing.T) {
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LIMITS_SEED"), "1"), 10, 64)
 	testutil.OK(t, err)
 	t.Logf("to repeat this run: make limits RUN=%s SEED=%d", t.Name(), seed)
-	ctx, abort := context.WithCancelCause(t.Context())
+	// An interrupted run must remove its cgroups too.
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	r := &sizedRun{
 		site:    newSite(rand.New(rand.NewPCG(seed, 0))),
