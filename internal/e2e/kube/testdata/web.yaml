@@ -15,6 +15,7 @@ spec:
     - name: sidecar
       image: distcache
       command: ["COMMAND"]
+      resources: {requests: {memory: 128Mi}}
       securityContext:
         allowPrivilegeEscalation: false
         capabilities: {drop: [ALL]}
