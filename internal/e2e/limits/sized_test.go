@@ -67,7 +67,8 @@ func TestSizedCluster(t *testing.T) {
 		r.perform(ctx, step{"  compare the changed keys, and refill", r.compareAndRefill})
 	}
 	r.perform(ctx, step{"finish re-encrypting, and drop the old key ring", r.dropOldRing})
-	r.perform(ctx, step{"compare all keys and all members", r.compareEverything})
+	r.perform(ctx, step{"compare all keys", r.compareAllKeys})
+	r.perform(ctx, step{"compare the members with each other", r.verify})
 }
 
 // shuffledSteps returns the steps in a random order.
@@ -91,17 +92,15 @@ func (r *sizedRun) shuffledSteps() []step {
 	return slices.Insert(steps, r.random.IntN(len(steps)/2), step{"add a key ring", r.addRing})
 }
 
-// perform runs s, and ends the test if s fails or a node exits.
+// perform runs s, and logs the peak of the nodes' anonymous memory. It ends the test if s fails or a node exits.
 func (r *sizedRun) perform(ctx context.Context, s step) {
 	r.t.Helper()
 	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	began := time.Now()
 	err := s.run(stepCtx)
-	if err := errors.Join(context.Cause(stepCtx), err); err != nil {
-		r.t.Fatalf("%s: %v", s.name, err)
-	}
-	r.t.Logf("%5.1f s  %s", time.Since(began).Seconds(), s.name)
+	r.t.Logf("%5.1f s, peak %3d MiB: %s", time.Since(began).Seconds(), r.cluster.takePeak()>>20, s.name)
+	testutil.OK(r.t, errors.Join(context.Cause(stepCtx), err))
 }
 
 func (r *sizedRun) fill(ctx context.Context) error {
@@ -125,7 +124,7 @@ func (r *sizedRun) fill(ctx context.Context) error {
 		return err
 	}
 	for _, key := range r.allKeys() {
-		key.changed = false // The last step compares these keys.
+		key.changed = false // compareAllKeys compares these keys.
 	}
 	return nil
 }
@@ -138,11 +137,13 @@ func (r *sizedRun) compareAndRefill(ctx context.Context) error {
 	return r.client.write(ctx, r.addPages(minStoredBytes))
 }
 
-// compareEverything compares all keys with the model, and the members' state files with each other.
-func (r *sizedRun) compareEverything(ctx context.Context) error {
-	if err := r.compare(ctx, r.client, r.allKeys()); err != nil {
-		return err
-	}
+// compareAllKeys reads each key from one of the members, and compares it with the model.
+func (r *sizedRun) compareAllKeys(ctx context.Context) error {
+	return r.compare(ctx, r.client, r.allKeys())
+}
+
+// verify checks that all members' state files are intact, and have the same data.
+func (r *sizedRun) verify(ctx context.Context) error {
 	return r.cluster.administer(ctx, r.anyMember(), "verify")
 }
 

@@ -34,8 +34,7 @@ type sizedNode struct {
 	redis   string // redis is the address of the Redis listener.
 	keyFile string
 	// unwatch ends the goroutine that watches the process, and waits for it. It may be called twice.
-	unwatch   func()
-	peakBytes int64 // peakBytes is the most anonymous memory that the goroutine has seen.
+	unwatch func()
 }
 
 // A sizedCluster is a cluster of nodes with real memory limits, and with encryption at rest.
@@ -47,6 +46,9 @@ type sizedCluster struct {
 	members  []*sizedNode
 	// abort ends the test's context. It is called when a node exits unexpectedly.
 	abort context.CancelCauseFunc
+
+	mu        sync.Mutex
+	peakBytes int64 // peakBytes is the most anonymous memory that a node has had since the last call of takePeak.
 }
 
 // newSizedCluster prepares a cluster without members. It skips the test if memory limits are impossible.
@@ -66,8 +68,8 @@ func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster 
 	return c
 }
 
-// newNode returns a node that is neither configured nor started. When the test ends, the node's peak memory is logged,
-// and the test fails if the kernel has ever killed the node.
+// newNode returns a node that is neither configured nor started. The test fails at its end if the kernel has ever
+// killed the node.
 func (c *sizedCluster) newNode(name string) *sizedNode {
 	t := c.t
 	group := c.parent.limitedChild(t, name, memoryLimit)
@@ -85,7 +87,6 @@ func (c *sizedCluster) newNode(name string) *sizedNode {
 	n.KillOnCleanup(t)
 	t.Cleanup(func() {
 		n.unwatch()
-		t.Logf("%s had at most %d MiB of anonymous memory", name, n.peakBytes>>20)
 		kills, err := group.oomKills()
 		testutil.OK(t, err)
 		if kills > 0 {
@@ -131,7 +132,7 @@ func (c *sizedCluster) start(n *sizedNode) error {
 		defer tick.Stop()
 		for n.Running() {
 			if usage, err := n.Usage(); err == nil {
-				n.peakBytes = max(n.peakBytes, usage.Anon)
+				c.recordMemory(usage.Anon)
 			}
 			select {
 			case <-tick.C:
@@ -142,6 +143,21 @@ func (c *sizedCluster) start(n *sizedNode) error {
 		c.abort(fmt.Errorf("%s has exited unexpectedly", n.Name))
 	})
 	return nil
+}
+
+func (c *sizedCluster) recordMemory(anonymousBytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.peakBytes = max(c.peakBytes, anonymousBytes)
+}
+
+// takePeak returns the most anonymous memory that a node has had since the previous call, in bytes.
+func (c *sizedCluster) takePeak() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	peak := c.peakBytes
+	c.peakBytes = 0
+	return peak
 }
 
 // stop sends a signal to n, and waits for n to exit. After SIGTERM, n must exit with status 0.

@@ -128,7 +128,7 @@ func (r *sizedRun) restore(ctx context.Context) error {
 		return err
 	}
 	for key, contents := range saved {
-		if !slices.Equal(key.possible, contents) { // The last step compares the other keys.
+		if !slices.Equal(key.possible, contents) { // compareAllKeys compares the other keys.
 			key.reset(contents)
 		}
 	}
