@@ -118,6 +118,8 @@ type write struct {
 	db      *database
 	command []string
 	effects map[*modelKey]effect
+	// movedBytes is the size of the value that a new TTL moves within the state file.
+	movedBytes int
 }
 
 func writeKey(key *modelKey, e effect, command ...string) write {
@@ -167,7 +169,9 @@ func deleteAll(keys ...[]*modelKey) (writes []write) {
 func (s *site) renewAll(keys ...[]*modelKey) (writes []write) {
 	for _, key := range slices.Concat(keys...) {
 		expiry := s.newExpiry(key.db)
-		writes = append(writes, writeKey(key, expiresAt(expiry), "PEXPIREAT", key.name, strconv.FormatInt(expiry, 10)))
+		w := writeKey(key, expiresAt(expiry), "PEXPIREAT", key.name, strconv.FormatInt(expiry, 10))
+		w.movedBytes = key.expected().size
+		writes = append(writes, w)
 	}
 	return writes
 }

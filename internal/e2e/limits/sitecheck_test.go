@@ -66,7 +66,7 @@ func compareCount(ctx context.Context, c *siteClient, db *database) error {
 
 func (s *site) readValue(key *modelKey) *request {
 	check := func(reply string) error { return s.checkValue(key, reply) }
-	return &request{db: key.db, command: []string{"GET", key.name}, replyBytes: key.expected().size, check: check}
+	return &request{db: key.db, command: []string{"GET", key.name}, valueBytes: key.expected().size, check: check}
 }
 
 func (s *site) readFields(fields []*modelKey) *request {

@@ -18,16 +18,17 @@ import (
 const (
 	// siteConnections is how many pipelines the site has in flight.
 	siteConnections = 8
-	// A pipeline ends when its requests and expected responses reach either of these limits.
+	// A pipeline ends when it reaches either of these limits. Its bytes include the values that it reads or moves,
+	// because a node that is asked to move more than 8 MiB at once sends the values through the Raft log instead.
 	maxPipelineRequests = 1000
-	maxPipelineBytes    = 2 << 20
+	maxPipelineBytes    = 1 << 20
 )
 
 // A request is a Redis command, and the response to its latest attempt.
 type request struct {
 	db         *database
 	command    []string
-	replyBytes int // replyBytes is the expected size of a large reply.
+	valueBytes int // valueBytes is the size of the stored value that the command reads or moves.
 	// check, if not nil, examines a successful reply, which is then discarded. It may run in any goroutine.
 	check func(reply string) error
 
@@ -48,7 +49,7 @@ func (c *siteClient) write(ctx context.Context, writes ...[]write) error {
 	all := slices.Concat(writes...)
 	requests := make([]*request, len(all))
 	for i, w := range all {
-		requests[i] = &request{db: w.db, command: w.command}
+		requests[i] = &request{db: w.db, command: w.command, valueBytes: w.movedBytes}
 	}
 	if err := c.send(ctx, requests...); err != nil {
 		return err
@@ -100,7 +101,7 @@ func (c *siteClient) send(ctx context.Context, requests ...*request) error {
 func splitIntoPipelines(requests []*request) (pipelines [][]*request) {
 	first, size := 0, 0
 	for i, r := range requests {
-		size += r.replyBytes
+		size += r.valueBytes
 		for _, word := range r.command {
 			size += len(word)
 		}
