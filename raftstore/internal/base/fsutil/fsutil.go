@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// NewSuffix is appended to a file's name to name the temporary file of Replace and ReplaceReusingBlocks.
+const NewSuffix = ".new"
+
 // SyncDir fsyncs a directory, so that earlier file creations and renames in it survive a crash.
 func SyncDir(path string) error {
 	d, err := os.Open(path)
@@ -43,7 +46,7 @@ func Remove(path string) error {
 // Replace atomically replaces a small file with data, using mode 0600. A crash leaves either the old or the new file
 // intact. The new file keeps the old file's owner, because root may be working on another user's files.
 func Replace(path string, data []byte) error {
-	tmp := path + ".new"
+	tmp := path + NewSuffix
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -67,7 +70,7 @@ func Replace(path string, data []byte) error {
 // ReplaceReusingBlocks is like Replace, but also works on a full disk. It keeps the previous file under the suffix
 // .new, and the next call overwrites that file's blocks instead of allocating new blocks.
 func ReplaceReusingBlocks(path string, data []byte) error {
-	tmp := path + ".new"
+	tmp := path + NewSuffix
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
 // A single survivor needs only its state file, because it gets a new server ID, which has no votes to remember. If its
@@ -110,7 +111,7 @@ func saveWithNewLog(id datadir.Identity, dir string) error {
 	if err := raftlog.Remove(dir, kind); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(dir, datadir.SnapshotDir)); err != nil {
+	if err := snapstore.Remove(filepath.Join(dir, datadir.SnapshotDir)); err != nil {
 		return err
 	}
 	if err := id.Save(dir); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
 // A Dir is the exclusively locked data directory of a running node. It is safe for concurrent use.
@@ -102,18 +103,27 @@ func (d *Dir) ResetIdentity(join []string, seals bool) error {
 	})
 }
 
-// Empty deletes the node's Raft log, state file and snapshots. Call it after ResetIdentity. Any error wraps
-// raftlog.ErrDisk.
+// Empty deletes the node's Raft log, state file and snapshots, but no file whose name a node never writes. Call it
+// after ResetIdentity. Any error wraps raftlog.ErrDisk.
 func (d *Dir) Empty() error {
-	for _, name := range append(raftlog.Names(), StateFile, SnapshotDir) {
-		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
-			return fmt.Errorf("%w: cannot discard the node's state: %w", raftlog.ErrDisk, err)
-		}
-	}
-	if err := fsutil.SyncDir(d.path); err != nil {
+	if err := removeState(d.path); err != nil {
 		return fmt.Errorf("%w: cannot discard the node's state: %w", raftlog.ErrDisk, err)
 	}
 	return d.Change(func(id *Identity) { id.Discard = false })
+}
+
+// removeState durably deletes the Raft log, the state file and the snapshots in dir.
+func removeState(dir string) error {
+	if err := raftlog.RemoveAll(dir); err != nil {
+		return err
+	}
+	if err := fsutil.Remove(filepath.Join(dir, StateFile)); err != nil {
+		return err
+	}
+	if err := snapstore.Remove(filepath.Join(dir, SnapshotDir)); err != nil {
+		return err
+	}
+	return fsutil.SyncDir(dir)
 }
 
 // InUse reports whether a process holds the lock on the data directory dir. It returns false if the lock file cannot be

@@ -56,7 +56,7 @@ func Convert(ctx context.Context, dir string, to Kind, newest func() (uint64, er
 	for _, step := range c.steps(ctx) {
 		if err := step(); err != nil {
 			if ok, _ := fsutil.Exists(c.path(c.From, "")); ok {
-				err = errors.Join(err, os.RemoveAll(c.path(to, newSuffix)))
+				err = errors.Join(err, removeLog(c.path(to, newSuffix)))
 			}
 			return c.Conversion, fmt.Errorf("cannot convert the raft log: %w", err)
 		}
@@ -154,7 +154,7 @@ func (c *conversion) remove(path string) error {
 	if ok, err := fsutil.Exists(path); err != nil || !ok {
 		return err
 	}
-	if err := os.RemoveAll(path); err != nil {
+	if err := removeLog(path); err != nil {
 		return err
 	}
 	return fsutil.SyncDir(c.dir)

@@ -4,10 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 
-	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltlog"
@@ -98,12 +95,4 @@ func asDamaged(err error) error {
 		}
 	}
 	return err
-}
-
-// Remove deletes the log in dir, with its votes. The server that owned the log must never run again.
-func Remove(dir string, kind Kind) error {
-	if err := os.RemoveAll(filepath.Join(dir, kind.File())); err != nil {
-		return err
-	}
-	return fsutil.SyncDir(dir)
 }

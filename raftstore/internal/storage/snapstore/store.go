@@ -22,6 +22,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -102,6 +103,14 @@ func Open(dir string, live Live) (*Store, error) {
 		}
 	}
 	return s, nil
+}
+
+// Remove deletes a Store's files from dir, and dir itself unless it holds other files. The caller must fsync the parent
+// directory.
+func Remove(dir string) error {
+	own := []string{MetaFile, MetaFile + fsutil.NewSuffix, receivedFile, incomingFile}
+	_, err := fsutil.RemoveDir(dir, func(name string) bool { return slices.Contains(own, name) })
+	return err
 }
 
 // SetCheck sets the function that validates a snapshot file received from another node. By default any file is
