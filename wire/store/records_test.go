@@ -259,3 +259,27 @@ func TestMemoryValuesHaveNoSpareCapacity(t *testing.T) {
 		t.Errorf("got the capacities %d and %d, want 1", cap(session), cap(record.Value))
 	}
 }
+
+// TestRefusedUpdateChangesNothing checks that a Change may edit the value in place, although Load returns the store's
+// own copy.
+func TestRefusedUpdateChangesNothing(t *testing.T) {
+	type update func(context.Context, store.Records, []byte, store.Change) (uint64, error)
+	for name, update := range map[string]update{"Update": store.Update, "Turns": store.NewTurns().Update} {
+		m, key, refusal := store.NewMemory(0), []byte("credit"), errors.New("not enough credit")
+		defer m.Close()
+		_, err := m.Put(t.Context(), key, wire.Record{Value: []byte{10}}, wire.Condition{})
+		testutil.OK(t, err)
+		_, err = update(t.Context(), m, key, func(old *wire.Record) (*wire.Record, error) {
+			old.Value[0] -= 30
+			return nil, refusal
+		})
+		if err != refusal {
+			t.Errorf("%s returned %v, want the error of the Change", name, err)
+		}
+		r, err := m.Load(t.Context(), key, true)
+		testutil.OK(t, err)
+		if r.Value[0] != 10 {
+			t.Errorf("%s has changed the stored value", name)
+		}
+	}
+}
