@@ -22,17 +22,18 @@ type asyncStore struct {
 
 // A startedRequest is a request that asyncStore has received and the test has yet to complete.
 type startedRequest struct {
-	op   store.Op
-	id   string
-	data []byte
-	done store.Completion
+	op       store.Op
+	id       string
+	data     []byte
+	deadline time.Time
+	done     store.Completion
 }
 
 func (s *asyncStore) Start(asked *store.Request, deadline time.Time, done store.Completion) {
 	if time.Until(deadline) > time.Minute {
 		s.t.Errorf("deadline is in %v, want at most a minute", time.Until(deadline))
 	}
-	r := &startedRequest{asked.Op, string(asked.ID), bytes.Clone(asked.Data), done}
+	r := &startedRequest{asked.Op, string(asked.ID), bytes.Clone(asked.Data), deadline, done}
 	if r.id == "at once" {
 		r.done.Done(store.Result{Err: wire.NotOK})
 		return
@@ -71,20 +72,21 @@ func TestAsync(t *testing.T) {
 	}
 }
 
-// TestAsyncOrder checks that requests for the same ID start one at a time, in order, on an asynchronous store.
+// TestAsyncOrder checks that writes of the same ID start one at a time, in order, on an asynchronous store.
 func TestAsyncOrder(t *testing.T) {
 	i, async := startAsync(t, "unix", server.Config{})
 	c := i.dial(t)
 	for n := range 100 {
-		c.send(uint32(n), wire.OpGet, []byte("same"))
+		c.send(uint32(n), wire.OpRemove, []byte("same"))
 	}
 	for n := range 100 {
 		r := <-async.started
 		if len(async.started) > 0 {
 			t.Fatal("two requests for the same ID were started concurrently")
 		}
-		r.done.Done(store.Result{Data: fmt.Append(nil, "answer ", n)})
-		if m := c.recv(); m.UID != uint32(n) || string(m.Payload) != fmt.Sprint("answer ", n) {
+		status := []wire.Status{wire.OK, wire.NotOK}[n%2]
+		r.done.Done(store.Result{Err: status.Err()})
+		if m := c.recv(); m.UID != uint32(n) || !bytes.Equal(m.Payload, []byte{byte(status)}) {
 			t.Fatalf("unexpected response: uid %d, payload %q", m.UID, m.Payload)
 		}
 	}

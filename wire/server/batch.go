@@ -3,7 +3,9 @@ package server
 import (
 	"bytes"
 	"context"
+	"errors"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/caller"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/serve"
@@ -15,28 +17,71 @@ import (
 //   - Joining combines queued requests for the same session ID or key.
 //   - Batching combines requests for different IDs that arrive together.
 
-// mustRunAlone reports whether r must not share a store call. That is so if its access has not been checked yet, or if
-// it carries a proof, which holds for no other request.
-func (r *request) mustRunAlone() bool { return r.unchecked != nil || !r.proof.IsZero() }
+// Joined reads
+//
+// The requests of one connection for one key execute in order. The identical reads that have queued up behind a
+// request share the next store call. Through a proxy that is 2 ms from its node, 200 reads then take 2 round trips and
+// 6 ms, instead of 200 round trips and 750 ms. The reads stay linearizable, and fail no sooner, by these invariants:
+//
+//  1. A read joins only before the store call begins. The store's linearization point therefore lies after the arrival
+//     of every read in the group, and before its response. A read that arrives during the call waits for the next
+//     call, because the result in flight may predate a write that was acknowledged before that read was sent.
+//  2. A group consists of consecutive requests, so no read overtakes a write of its connection.
+//  3. The store call has the deadline of the youngest read. The older reads time out by themselves.
+//  4. Disconnected is not shared. The other reads then execute one by one, so each has an attempt of its own.
+
+// mustRunAlone reports whether r must not share a store call. That is so if its access has not been checked yet, if it
+// carries a proof, which holds for no other request, or if a call that it shared has failed.
+func (r *request) mustRunAlone() bool {
+	return r.unchecked != nil || !r.proof.IsZero() || r.sharedCallFailed
+}
 
 // Join implements [serve.Joiner]. It tries to combine r with a later request (next) for the same session or record, so
-// that one store call serves both requests. It combines them in two cases:
-//   - Both are writes from the same client, and the store is a store.Sequencer.
-//   - Both are identical reads, and the store is not asynchronous.
+// that one store call serves both requests.
 func (r *request) Join(next serve.Request) bool {
 	n := next.(*request)
-	if r.mustRunAlone() || n.mustRunAlone() {
+	if !r.canJoin(n) {
 		return false
 	}
-	together := r.s.store.Sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
-	if !r.Request.Op.Changes() {
-		isSameRead := n.Request.Op == r.Request.Op && n.Brief == r.Brief && bytes.Equal(n.ID, r.ID)
-		together = r.s.store.Async == nil && isSameRead
+	r.joined = append(r.joined, n)
+	return true
+}
+
+// canJoin reports whether r and the later request n may share a store call. They may in two cases:
+//   - Both are identical reads.
+//   - Both are writes from the same client, and the store is a store.Sequencer.
+func (r *request) canJoin(n *request) bool {
+	switch {
+	case r.mustRunAlone() || n.mustRunAlone():
+		return false
+	case r.Request.Op.Reads():
+		return n.Request.Op == r.Request.Op && n.Brief == r.Brief && bytes.Equal(n.ID, r.ID)
+	case r.Request.Op.Changes():
+		return r.s.store.Sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
 	}
-	if together {
-		r.joined = append(r.joined, n)
+	return false
+}
+
+// Done implements [store.Completion]. It sends result to r, and to the reads that have joined r.
+func (r *request) Done(result store.Result) {
+	if mutant.JoinSentRead && r.JoinsInline {
+		r.joined = nil
+		serve.JoinLate(r)
 	}
-	return together
+	// Clear r.joined, because r is executed again if its response does not fit in the output buffer. It must then start
+	// without those reads.
+	same := r.joined
+	r.joined = nil
+	if len(same) > 0 && errors.Is(result.Err, wire.Disconnected) {
+		for _, read := range same {
+			read.(*request).sharedCallFailed = true
+		}
+		r.Split()
+		same = nil
+	}
+	for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
+		ok = same[0].(*request).respond(result)
+	}
 }
 
 // changeAll executes the write r and then the writes in r.joined, which are later writes to the same key. Writes that
@@ -47,14 +92,14 @@ func (r *request) changeAll(ctx context.Context) {
 	for len(all) > 0 && ctx.Err() == nil {
 		results := r.s.store.Sequencer.Change(r.withRequestIDs(ctx, all, ids), requests)
 		for i, result := range results {
-			all[i].(*request).Done(result)
+			all[i].(*request).respond(result)
 		}
 		all = all[len(results):]
 		requests = requests[len(results):]
 		ids = ids[len(results):]
 	}
 	for _, overdue := range all {
-		overdue.(*request).Done(store.Result{Err: wire.Disconnected})
+		overdue.(*request).respond(store.Result{Err: wire.Disconnected})
 	}
 }
 

@@ -14,7 +14,8 @@
 //
 //   - ServeConn(net.Conn) error serves a single connection until it is closed.
 //   - Announce(context.Context) tells connected proxies that the server is about to stop, and waits until they have
-//     moved to other servers.
+//     moved to other servers, or until the context is done. A proxy that has no other server stays, so give Announce
+//     a short deadline, and Shutdown a new one.
 //
 // # Limits
 //
@@ -38,5 +39,6 @@
 // [store.Batcher]. Reads also share a worker with the reads of other connections.
 //
 // Responses are sent as soon as they are ready, in any order. Requests on one connection for the same session ID are
-// executed sequentially, in the order of their arrival.
+// executed sequentially, in the order of their arrival. Identical reads that are queued one after another share one
+// store call, which begins after all of them have arrived.
 package server

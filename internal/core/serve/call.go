@@ -52,6 +52,9 @@ type Call struct {
 	// Waits indicates that Request.Do may block. The request then runs on a worker even if Config.Inline is set. Set it
 	// before Begin.
 	Waits bool
+	// JoinsInline indicates that Request.Do does not block even if later requests have joined this request. They may
+	// then join without a worker; see [Joiner]. Set it before Begin.
+	JoinsInline bool
 	// ExtraTimeout is added to RequestTimeout for a blocking request, which waits for another client's write. Set it
 	// before Begin.
 	ExtraTimeout time.Duration
@@ -269,12 +272,12 @@ func (call *Call) hasFollower() bool {
 func (call *Call) run() { call.execute(true) }
 
 // execute runs the request, or fails it if it timed out while it was queued. On a worker goroutine (onWorker), the
-// requests queued behind it may execute together with it. Elsewhere they may not, because that could block.
+// requests queued behind it may execute together with it. Elsewhere that could block, so it needs JoinsInline.
 func (call *Call) execute(onWorker bool) {
 	switch {
 	case !call.start():
 		call.fail(failure{call.request})
-	case onWorker:
+	case onWorker, call.JoinsInline:
 		call.request.Do(call.joinFollowers())
 	default:
 		call.request.Do(call.ctx)
@@ -314,6 +317,10 @@ func (call *Call) joinFollowers() *Context {
 	}
 	return last.ctx
 }
+
+// JoinLate offers r the requests queued behind it, although r has already been executed. That breaks linearizability,
+// so it serves only mutation testing.
+func JoinLate(r Joiner) { r.call().joinFollowers() }
 
 // Split makes call the final request of its group of jointly executed requests (see [Joiner]). The group's later
 // requests go back to the queue, and start when call has finished.
