@@ -44,6 +44,7 @@ var mutants = []struct {
 	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},
 	{"a shared read is reused", &mutant.ReuseSharedRead, "delay", "reads", workload.StaleResponse},
 	{"a merged read is reused", &mutant.ReuseMergedRead, "delay", "reads", workload.StaleResponse},
+	{"a read joins one that was sent", &mutant.JoinSentRead, "delay", "reads", "stale read"},
 	{"replies are forgotten", &mutant.ForgetReplies, "noreply", "append", workload.WrongOutcome},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
 	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "handover", workload.WrongOutcome},

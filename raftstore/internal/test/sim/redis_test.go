@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -179,14 +180,14 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		workload.Run(ctx, cfg, workload.WithoutStarvation(s.workloads)...)
-	}()
+	var running sync.WaitGroup
+	running.Go(func() { workload.Run(ctx, cfg, workload.WithoutStarvation(s.workloads)...) })
+	if slices.Contains(s.workloads, "reads") {
+		running.Go(func() { s.runJoinedReads(ctx) })
+	}
 	return func(recovered bool) {
 		cancel()
-		<-done
+		running.Wait()
 		if recovered && slices.Contains(s.workloads, workload.Starvation) {
 			workload.Run(ctx, cfg, workload.Starvation) // ctx is already canceled, so the workload runs only one round
 		}
