@@ -16,8 +16,8 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// serve opens a node and serves it on the clients listener until ctx is done or the node stops. Then it shuts down
-// gracefully.
+// serve opens a node and serves it on the clients listener. It shuts down gracefully when ctx is done, and at once if
+// the node stops by itself.
 func serve(ctx context.Context, cfg raftstore.Config, clients net.Listener) error {
 	node, err := raftstore.Open(cfg)
 	if err != nil {
@@ -28,25 +28,27 @@ func serve(ctx context.Context, cfg raftstore.Config, clients net.Listener) erro
 	if err != nil {
 		return err
 	}
+	defer s.Close()
 	go s.Serve(clients)
 
 	select {
 	case <-ctx.Done():
 	case <-node.Done(): // The disk has failed, or the cluster has removed this node.
-		err = node.Err()
+		return node.Err()
 	}
 
 	clients.Close() // New connections fail immediately, so clients try another node.
-	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { s.Announce(ctx); return nil }, // Tell proxies to switch nodes.
-		node.Stepdown, // Transfer leadership.
-		s.Shutdown,    // Finish in-flight requests.
-	} {
-		ending, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		_ = step(ending) // Continue with the next step even if this step fails.
-		cancel()
-	}
-	return err
+
+	// Each step may use up its deadline, so it needs its own.
+	announce, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	s.Announce(announce) // Tell proxies to switch nodes.
+	stepdown, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	_ = node.Stepdown(stepdown) // Transfer leadership, if possible.
+	shutdown, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return s.Shutdown(shutdown) // Finish in-flight requests.
 }
 
 // This example runs a cluster of three nodes that authenticate each other with certificates. In production, each node

@@ -43,7 +43,7 @@ func TestGuideShowsTheTestedSite(t *testing.T) {
 func TestLoginExample(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		var outage atomic.Bool
-		b := &browser{t: t, site: site{clientOfProxy(t, &outage), checkPassword}.handler()}
+		b := &browser{t: t, site: newSite(clientOfProxy(t, &outage))}
 		b.visit("GET /cart", "", http.StatusUnauthorized)
 		b.visit("POST /login", "user=u1&password=wrong", http.StatusUnauthorized)
 		b.visit("POST /login", "user=u1&password=example", http.StatusOK)
@@ -72,6 +72,10 @@ func TestLoginExample(t *testing.T) {
 		b.cookie.Value = strings.Repeat("x", 2*wire.MaxKey)
 		b.visit("GET /cart", "", http.StatusUnauthorized)
 	})
+}
+
+func newSite(logins store.Records) http.Handler {
+	return site{logins: logins, authenticate: checkPassword}.handler()
 }
 
 // A browser sends requests to a site, and keeps the site's cookie.
@@ -141,7 +145,7 @@ func (storeWithoutQuorum) Put(ctx context.Context, _ []byte, _ wire.Record, _ wi
 
 func TestLoginExampleHasADeadline(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		b := &browser{t: t, site: site{storeWithoutQuorum{}, checkPassword}.handler()}
+		b := &browser{t: t, site: newSite(storeWithoutQuorum{})}
 		b.visit("POST /login", "user=u1&password=example", http.StatusServiceUnavailable)
 	})
 }
