@@ -20,7 +20,7 @@ import (
 const DefaultMargin = time.Second
 
 // A BarrageConfig configures [RunBarrage], the randomized correctness check. Open, Sessions, Ops, DataMin and DataMax
-// are required.
+// are required. Set Timeout too: a session with a timeout of 0 expires at once, so a store that keeps nothing passes.
 type BarrageConfig struct {
 	// Open returns the store that the given worker checks. A store that implements io.Closer is closed at the end of
 	// the run. [Servers] and [EachTime] return suitable functions.

@@ -110,7 +110,7 @@ const minWatchInterval = 50 * time.Millisecond
 
 // Watch returns an iterator over the events of f that come after the position after and match any of the filters. If
 // after is zero, it starts at the present position as of the start of the iteration. It yields each event exactly once,
-// in order, and retries while the store is unreachable.
+// in order, and retries while the store is unreachable. Without a filter that has Kinds, it yields no event.
 //
 // The iteration ends with one error: ctx's error, [ErrMissed], [ErrFeedClosed], or a refusal as described at [Feed]. To
 // resume later, pass the position of the last event to Watch again.

@@ -40,6 +40,9 @@ func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), combiner.New[*update]
 // The function change may run on another goroutine, but never after Update has returned. It must not call Update. If it
 // panics, the panic propagates in the goroutine that ran it, and the other combined updates return Disconnected.
 //
+// Combined updates return together, so a call can outlast its context until the contexts of the others are done too.
+// Give all callers for one key similar timeouts.
+//
 // Of the combined updates, only the final value is stored. The earlier updates return a made-up version that no stored
 // record has, so a write that is conditional on such a version always fails.
 func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change) (version uint64, err error) {
