@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -27,8 +28,9 @@ too much memory. It takes five seconds, and needs no quorum.
 FILE has mode 0600. It holds names and addresses of nodes and clients, but no keys, values or
 credentials.
 
-If parts are missing, the command writes the rest, names the missing parts, and fails. If it gets
-nothing, it leaves FILE unchanged. -timeout applies to each part.`,
+If parts are missing, or after Ctrl-C, the command writes the rest, names the missing parts, and
+fails. It leaves an existing FILE unchanged if it gets nothing, or is interrupted during the profiles.
+-timeout applies to each part.`,
 		timeout:           readTimeout,
 		timeoutPerRequest: true,
 		oneNode:           true,
@@ -41,6 +43,8 @@ type debugPart struct {
 	name, method, path string
 	duration           time.Duration // how long a healthy process takes to respond
 }
+
+func (p debugPart) isProfile() bool { return strings.HasSuffix(p.name, ".pprof") }
 
 // debugParts lists the profiles first, because the other requests hang if the store is deadlocked.
 var debugParts = []debugPart{
@@ -58,13 +62,16 @@ func runDebug(ctx context.Context, c *call) (err error) {
 	}
 	path := c.operands[0]
 	var missing []string
+	var replacesFile bool
 	write := func(to io.Writer) (err error) {
-		missing, err = c.writeDebugParts(ctx, to)
+		missing, err = c.writeDebugParts(ctx, to, replacesFile)
 		return err
 	}
 	switch {
 	case path != "-":
 		c.interrupted = fmt.Sprintf("Nothing was written to %s.", sanitize(path))
+		_, statErr := os.Stat(path)
+		replacesFile = statErr == nil
 		err = writeSecret(path, write)
 	case c.screen != nil:
 		err = errTerminalOutput
@@ -85,15 +92,20 @@ func runDebug(ctx context.Context, c *call) (err error) {
 
 // writeDebugParts writes a zip file with the parts that it can get, and describes each missing part. If it gets none,
 // it writes nothing and returns an error.
-func (c *call) writeDebugParts(ctx context.Context, to io.Writer) (missing []string, err error) {
+//
+// An interrupt makes the remaining parts missing. But if replacesFile is true, an interrupt during the profiles is an
+// error, so that an operator who has repeated the command by mistake can save the earlier file.
+func (c *call) writeDebugParts(ctx context.Context, to io.Writer, replacesFile bool) (missing []string, err error) {
 	archive := zip.NewWriter(to)
 	for i, part := range debugParts {
 		content, err := c.fetchDebugPart(ctx, part)
 		if err != nil {
+			err = cmp.Or(ctx.Err(), err)
 			isUnresponsive := i == 0 && !errors.As(err, new(*admin.Error))
 			allFailed := len(missing) == len(debugParts)-1
-			if isUnresponsive || allFailed || ctx.Err() != nil {
-				return nil, cmp.Or(ctx.Err(), err)
+			savesEarlierFile := replacesFile && part.isProfile() && ctx.Err() != nil
+			if isUnresponsive || allFailed || savesEarlierFile {
+				return nil, err
 			}
 			missing = append(missing, fmt.Sprintf("  %s: %s", part.name, sanitize(c.explain(err).Error())))
 			continue

@@ -43,6 +43,9 @@ func wantParts(t *testing.T, path, want string) {
 		if content, err := fs.ReadFile(archive, f.Name); err != nil || len(content) == 0 {
 			t.Errorf("%s has %d bytes: %v", f.Name, len(content), err)
 		}
+		if f.Mode() != 0o600 {
+			t.Errorf("%s unpacks with mode %v, want mode 0600", f.Name, f.Mode())
+		}
 		names = append(names, f.Name)
 	}
 	info, err := os.Stat(path)
@@ -122,6 +125,54 @@ func TestFailedDebugKeepsTheEarlierFile(t *testing.T) {
 	}
 }
 
+// interruptAt serves the parts of "debug" up to the request for path, which hangs. It returns a context that this
+// request cancels, as Ctrl-C would.
+func interruptAt(t *testing.T, path string) context.Context {
+	ctx, interrupt := context.WithCancel(t.Context())
+	serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == path {
+			interrupt()
+			<-r.Context().Done()
+		}
+		fmt.Fprint(w, r.URL.Path)
+	})
+	return ctx
+}
+
+func TestInterruptedDebugKeepsTheProfiles(t *testing.T) {
+	for _, c := range []struct{ output, hangs, want string }{
+		{"new file", "/v1/profile/cpu", "goroutine.pprof heap.pprof"},
+		{"new file", "/v1/status", profileParts},
+		{"earlier file", "/v1/status", profileParts},
+		{"standard output", "/v1/profile/cpu", "goroutine.pprof heap.pprof"},
+		{"standard output", "/v1/overview", profileParts + " status.json"},
+	} {
+		t.Run(c.output+c.hangs, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "report.zip")
+			if c.output != "new file" {
+				testutil.OK(t, os.WriteFile(path, []byte("earlier"), 0o600))
+			}
+			operand, stdout := path, io.Discard
+			if c.output == "standard output" {
+				operand, stdout = "-", openOutput(t, path, os.O_TRUNC)
+			}
+			said := errorOutput(t, run(interruptAt(t, c.hangs), []string{"debug", operand}, stdout, io.Discard))
+			if !strings.Contains(said, "metrics.txt: interrupted") || strings.Contains(said, "Nothing was written") {
+				t.Errorf("the command said: %s", said)
+			}
+			wantParts(t, path, c.want)
+		})
+	}
+}
+
+func TestDebugInterruptedBeforeAnyPartWritesNothing(t *testing.T) {
+	var stdout bytes.Buffer
+	said := errorOutput(t, run(interruptAt(t, "/v1/profile/goroutine"), []string{"debug", "-"}, &stdout, io.Discard))
+	if stdout.Len() > 0 {
+		t.Errorf("the command wrote %d bytes, and said: %s", stdout.Len(), said)
+	}
+}
+
 // A deadlockedNode never returns its status while its context lasts.
 type deadlockedNode struct {
 	fakeNode
@@ -148,6 +199,6 @@ func TestCPUProfileIsNoStall(t *testing.T) {
 	})
 	c.node = admin.NewClient(testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT")).Dial)
 	defer c.node.Close()
-	_, err := c.writeDebugParts(t.Context(), io.Discard)
+	_, err := c.writeDebugParts(t.Context(), io.Discard, false)
 	testutil.OK(t, err)
 }
