@@ -83,7 +83,7 @@ func TestTickets(t *testing.T) {
 	// Run the agent only until it has stored its status report. The afterPut wrapper cancels ctx after that write.
 	agent.Run(ctx, afterPut{node, stop})
 	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
-		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
+		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: command 1: exit status 1") {
 			t.Errorf("%v does not show the failed command:\n%s", args, got)
 		}
 	}

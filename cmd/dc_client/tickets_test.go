@@ -144,6 +144,36 @@ func TestTicketKeys(t *testing.T) {
 	}
 }
 
+// TestFailedTicketsCommandIsNotShown checks that neither a command line nor its standard error, which can repeat the
+// command line, reaches the admin routes. Only the proxy's log has the standard error.
+func TestFailedTicketsCommandIsNotShown(t *testing.T) {
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	memory := store.NewMemory(0)
+	defer memory.Close()
+	serve(t, dir+"/server", memory)
+	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	p := start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/proxy", "-admin", "UNIX:"+dir+"/admin",
+		"-tickets", "web=nginx:"+dir+"/key", "-tickets-run", "true",
+		"-tickets-run", "echo printed-word >&2; exit 3; unprinted-word")
+	testutil.Eventually(t, "the overview names the failed command", func() bool {
+		_, text := testutil.Page(t, "unix", dir+"/admin", "/v1/overview")
+		return strings.Contains(text, "-tickets-run: command 2: exit status 3")
+	})
+	for _, path := range []string{"/v1/status", "/v1/overview", "/metrics"} {
+		if _, text := testutil.Page(t, "unix", dir+"/admin", path); strings.Contains(text, "printed-word") {
+			t.Errorf("%s shows the command or its standard error", path)
+		}
+	}
+	testutil.Eventually(t, "the log has the standard error", func() bool {
+		return strings.Contains(p.Log.String(), `"printed-word"`)
+	})
+	if strings.Contains(p.Log.String(), "unprinted-word") {
+		t.Error("the log shows the command")
+	}
+}
+
 // TestMissingKeySetIsAProblem checks that "dc_admin check" and the metrics report a mistyped key set, and only that
 // key set.
 func TestMissingKeySetIsAProblem(t *testing.T) {

@@ -72,12 +72,11 @@ type Agent struct {
 	retryDelay      time.Duration // retryDelay is the backoff after the last failed command, or 0.
 	retryAt         time.Time     // retryAt is the earliest time to run the commands again.
 
-	mu         sync.Mutex
-	status     []Status // status holds the key delivery status of each target (a TLS server's key file).
-	commandErr string   // commandErr is the failed command and its error, or empty.
-	// redactedErr is the error of the failed reload command, without the command line. The command line may contain a
-	// password and must not leave this machine.
-	redactedErr string
+	mu     sync.Mutex
+	status []Status // status holds the key delivery status of each target (a TLS server's key file).
+	// commandErr says which reload command has failed and how, or is empty. It leaves this machine, so it has neither
+	// the command line nor the command's output, which may contain a password.
+	commandErr string
 }
 
 // A followedSet is an Agent's state for one set of ticket keys: the Follower that polls the cluster for the set, and
@@ -241,12 +240,12 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 // runCommands runs the commands that make the TLS servers reload their key files. If any command fails, all of them are
 // retried after a backoff.
 func (a *Agent) runCommands(ctx context.Context) {
-	problem, failure := "", ""
-	for _, command := range a.opts.Commands {
-		if err := runCommand(ctx, command); err != nil {
-			problem, failure = fmt.Sprintf("%s: %v", command, err), err.Error()
+	problem := ""
+	for i, command := range a.opts.Commands {
+		if stderr, err := runCommand(ctx, command); err != nil {
+			problem = fmt.Sprintf("command %d: %v; see the proxy's log", i+1, err)
 			a.opts.Logger.Error("ticket key reload command failed; will retry",
-				"command", command, "error", err)
+				"command", i+1, "error", err, "stderr", stderr)
 		}
 	}
 	if a.commandsPending = problem != ""; a.commandsPending {
@@ -256,7 +255,7 @@ func (a *Agent) runCommands(ctx context.Context) {
 		a.markLoaded()
 	}
 	a.mu.Lock()
-	a.commandErr, a.redactedErr = problem, failure
+	a.commandErr = problem
 	a.mu.Unlock()
 }
 
@@ -281,8 +280,8 @@ func (a *Agent) publishReport(ctx context.Context, f *followedSet) {
 	a.mu.Lock()
 	for _, s := range a.status {
 		if s.Set == f.name {
-			if s.Problem == "" && a.redactedErr != "" {
-				s.Problem = "not loaded, -tickets-run failed: " + a.redactedErr
+			if s.Problem == "" && a.commandErr != "" {
+				s.Problem = "not loaded, -tickets-run failed: " + a.commandErr
 			}
 			r.Files = append(r.Files, s)
 			fmt.Fprintf(id, "%s\x00%s\x00", host, s.File)

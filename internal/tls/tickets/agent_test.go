@@ -225,8 +225,8 @@ func TestCommands(t *testing.T) {
 	testutil.OK(t, err)
 	now = now.Add(time.Minute)
 	a.step(t.Context())
-	if _, problem := a.Status(); !strings.HasSuffix(problem, "exit status 3: no such unit") {
-		t.Errorf("got command error %q, want the exit status and the last line of stderr", problem)
+	if _, problem := a.Status(); !strings.HasPrefix(problem, "command 1: exit status 3") {
+		t.Errorf("got command error %q, want the command's number and exit status", problem)
 	}
 	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))
 	runUntil(t, &now, now.Add(5*time.Minute), a)
@@ -267,7 +267,7 @@ func testFailedCommandIsReportedAndSurvivesRestart(t *testing.T) {
 			t.Errorf("the reports are %+v, want the problem %q", reports, wantProblem)
 		}
 	}
-	const problem = "not loaded, -tickets-run failed: exit status 3: refused"
+	const problem = "not loaded, -tickets-run failed: command 1: exit status 3; see the proxy's log"
 	restart(1, problem)
 	restart(2, problem)
 	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))

@@ -14,8 +14,9 @@ import (
 // commandTimeout limits how long one reload command may run.
 const commandTimeout = 30 * time.Second
 
-// runCommand runs command with /bin/sh. If the command fails, the error includes the last line of its standard error.
-func runCommand(ctx context.Context, command string) error {
+// runCommand runs command with /bin/sh. If the command fails, it also returns the last line of its standard error.
+// That line can repeat the command, which may contain a password. The error contains neither.
+func runCommand(ctx context.Context, command string) (lastLine string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
@@ -23,17 +24,14 @@ func runCommand(ctx context.Context, command string) error {
 	cmd.Stderr = stderr
 	cmd.WaitDelay = time.Second // do not wait for background processes that keep standard error open
 	setProcessGroup(cmd)
-	err := cmd.Run()
+	err = cmd.Run()
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
-		return nil
+		return "", nil
 	case ctx.Err() == context.DeadlineExceeded:
-		return fmt.Errorf("timed out after %v", commandTimeout)
+		err = fmt.Errorf("timed out after %v", commandTimeout)
 	}
-	if line := stderr.lastLine(); line != "" {
-		return fmt.Errorf("%w: %s", err, line)
-	}
-	return err
+	return stderr.lastLine(), err
 }
 
 // A tailBuffer is an io.Writer that keeps only the last limit bytes written to it.
