@@ -1,6 +1,7 @@
 package tlsconf
 
 import (
+	"cmp"
 	"encoding/pem"
 	"errors"
 	"io/fs"
@@ -134,5 +135,21 @@ func TestRemedyKeepsTheServicesKey(t *testing.T) {
 				t.Errorf("user %d owns the key: error %v has the remedy %q", owner, err, Remedy(err))
 			}
 		}
+	}
+}
+
+// TestRemedyForAServiceWithAnOperatorsFiles checks the advice for a service that cannot read files which an operator
+// has copied. The program cannot tell a service from an operator, so the advice must depend on the service's user.
+func TestRemedyForAServiceWithAnOperatorsFiles(t *testing.T) {
+	const service = 65533
+	f := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+	f.Dir, f.User = filepath.Dir(f.Key), service
+	operator := cmp.Or(os.Geteuid(), 65534)
+	testutil.OK(t, os.Chown(f.Dir, operator, -1))
+	remedy := Remedy(f.adviseOwningDir(&fs.PathError{Path: f.Key, Err: fs.ErrPermission}))
+	condition := "a service that runs as " + UserName(operator) + ", keep its owner"
+	otherwise := `Otherwise run "chown -R ` + UserName(service) + " "
+	if !strings.Contains(remedy, condition) || !strings.Contains(remedy, otherwise) {
+		t.Errorf("got the remedy %q, want %q and %q", remedy, condition, otherwise)
 	}
 }
