@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/wire/resp"
 )
 
@@ -27,5 +28,31 @@ func TestUnchangedBitmapDisturbsNobody(t *testing.T) {
 		if got := cache.next(); slices.Contains(strings.Fields(got), "k") != changes {
 			t.Errorf("after %s, the first invalidation is %q", line, got)
 		}
+	}
+}
+
+func TestUnchangedSetBitReturnsTheBit(t *testing.T) {
+	_, addr := start(t, resp.Config{})
+	c := fronttest.Dial(t, addr)
+	c.Send("SET k a\r\nSETBIT k 0 0\r\nSETBIT k 1 1\r\nGET k\r\n")
+	c.Want("+OK\r\n:0\r\n:1\r\n$1\r\na\r\n")
+}
+
+// TestUnchangedBitsKeepOtherNotifications alternates between two bitmaps more often than a commit can have
+// notifications.
+func TestUnchangedBitsKeepOtherNotifications(t *testing.T) {
+	const script = `for i = 1, 5000 do
+		redis.call('SETBIT', KEYS[1], 0, 1)
+		redis.call('BITFIELD', KEYS[2], 'SET', 'u1', 0, 1)
+	end
+	return redis.call('LPUSH', KEYS[3], 'job')`
+	_, addr := start(t, resp.Config{})
+	dialPush(t, addr, "SETBIT day 0 1", "SETBIT month 0 1", "CONFIG SET notify-keyspace-events KEA")
+	worker := dialPush(t, addr, "SUBSCRIBE __keyspace@0__:jobs")
+	c := fronttest.Dial(t, addr)
+	c.Send(command("EVAL", script, "3", "day", "month", "jobs"))
+	c.Want(":1\r\n")
+	if got := worker.next(); !strings.Contains(got, "lpush") {
+		t.Errorf("got the notification %q, want lpush", got)
 	}
 }

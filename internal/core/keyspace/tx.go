@@ -142,8 +142,9 @@ func (t *Tx) PutUnchanged(n store.Name) error {
 	if !t.b.supports(notifications) {
 		return t.Put(n, r)
 	}
-	// Any notification turns the version check into a write; see commit.addNotification.
-	if last := t.b.notifications.last(); last == nil || last.entry.name != n {
+	// One notification about any record makes the batch commit all its version checks; see commit.addNotification. More
+	// would use up the room for the notifications that clients receive.
+	if t.b.notifications.last() == nil {
 		t.Notify(n, notify.None)
 	}
 	return nil

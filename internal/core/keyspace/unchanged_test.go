@@ -32,6 +32,32 @@ func TestPutUnchangedCommitsOnlyACheck(t *testing.T) {
 	}
 }
 
+func TestPutUnchangedChecksEachRecordOnce(t *testing.T) {
+	e, s := newInterceptedEngine(t)
+	put(t, s.Wide, "k", "value")
+	put(t, s.Wide, "other", "value")
+	var committed []wire.Part
+	s.commit = func(ctx context.Context, parts []wire.Part) (uint64, error) {
+		committed = append(committed, parts...)
+		return s.Wide.Commit(ctx, parts)
+	}
+	testutil.OK(t, e.Do(t.Context(), onK(func(tx *keyspace.Tx) (err error) {
+		for range 3 {
+			err = errors.Join(err, tx.PutUnchanged(name("k")), tx.PutUnchanged(name("other")))
+		}
+		return err
+	})))
+	var checked []string
+	for _, p := range committed {
+		if p.If.If == wire.IfVersion {
+			checked = append(checked, string(p.Key))
+		}
+	}
+	if !slices.Equal(checked, []string{"k", "other"}) || len(committed) > 3 {
+		t.Errorf("got the parts %+v, want two version checks and at most one notification", committed)
+	}
+}
+
 // TestPutUnchangedNoticesAnOutdatedRead sets k to the value that it has just had.
 func TestPutUnchangedNoticesAnOutdatedRead(t *testing.T) {
 	for _, isOldStore := range []bool{false, true} {
