@@ -5,10 +5,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
 // TLS12 and TLS13 are the values allowed for MinVersion. The default is TLS13.
@@ -47,6 +50,9 @@ func (e *DeniedError) Error() string {
 func (e *DeniedError) Denied() string { return e.Peer.Name }
 
 // Server returns a TLS server configuration that uses the most recently loaded certificates for each handshake.
+//
+// A handshake fails with io.EOF, before the key exchange and the signature, if the client has already hung up. Clients
+// that time out connect again, so a server that completed their abandoned handshakes might never catch up.
 func (s *Source) Server(opts ServerOptions) *tls.Config {
 	if opts.MinVersion == 0 {
 		opts.MinVersion = TLS13
@@ -54,6 +60,9 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 	return &tls.Config{
 		MinVersion: opts.MinVersion,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			if rawconn.PeerClosed(hello.Conn) {
+				return nil, io.EOF
+			}
 			m := s.current.Load()
 			if m.cert == nil {
 				return nil, errors.New("this server has no certificate")
