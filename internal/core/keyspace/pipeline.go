@@ -161,37 +161,59 @@ func (txn *Txn) addNames(member *Txn) {
 	txn.Brief = txn.Brief && member.Brief
 }
 
-// hasRoom reports whether the connection's output buffer has space for the responses of jobs. The parameter size is
-// their total size in bytes. If there is no space, the first job is postponed until there is; see [serve.Call.HasRoom].
-func hasRoom[T any, O interface {
+// reserveRoom reserves output buffer space for the responses of jobs, which have executed in one commit. It returns how
+// many of the jobs must finish now. The others are executed again later: they go back to the connection's queue, or the
+// first job is postponed until there is space; see [serve.Call.HasRoom].
+//
+// Only the reads after the group's last write can be repeated. An earlier read would wrongly see that write.
+func reserveRoom[T any, O interface {
 	*T
 	Command
-}](jobs []*job[T, O], size int) bool {
-	jobs[0].prepay()
-	return jobs[0].HasRoom(size)
+}](jobs []*job[T, O]) int {
+	sizes := make([]int, 0, maxGroup)
+	total, unrepeatable := 0, 0
+	for i, j := range jobs {
+		cmd := O(&j.cmd)
+		sizes = append(sizes, cmd.Size())
+		total += sizes[i]
+		if cmd.Writes() {
+			unrepeatable = i + 1
+		}
+	}
+	first := jobs[0]
+	if unrepeatable == 0 {
+		first.prepay()
+		if !first.HasRoom(total) {
+			return 0
+		}
+	}
+	n := max(unrepeatable, first.ShareRoom(sizes))
+	if n < len(jobs) {
+		jobs[n-1].Split()
+	}
+	return n
 }
 
 // finishGroup delivers the results of the pipelined commands in jobs, which were executed in one commit. err is the
-// error of that commit.
+// error of that commit. It discards the responses of reads that do not fit in the output buffer.
 func finishGroup[T any, O interface {
 	*T
 	Command
 }](jobs []*job[T, O], err error) {
-	writes, responses := false, 0
 	for _, j := range jobs {
-		cmd := O(&j.cmd)
-		cmd.OnTxnDone(cmp.Or(err, j.txn.err))
-		writes, responses = writes || cmd.Writes(), responses+cmd.Size()
+		O(&j.cmd).OnTxnDone(cmp.Or(err, j.txn.err))
 	}
-	// If the responses do not fit in the output buffer, discard them and execute the commands again later. Only
-	// read-only commands can safely be repeated.
-	mayRepeat := len(jobs) > 0 && !writes && err == nil
-	deferred := mayRepeat && !hasRoom(jobs, responses)
-	for _, j := range jobs {
-		if !deferred {
-			j.prepay()
-			j.finish()
-		}
+	n := len(jobs)
+	if n > 0 && err == nil {
+		n = reserveRoom(jobs)
+	}
+	// Free the discarded responses first, because their commands start again as soon as the others have finished.
+	for _, j := range jobs[n:] {
+		O(&j.cmd).Free()
+	}
+	for _, j := range jobs[:n] {
+		j.prepay()
+		j.finish()
 		O(&j.cmd).Free()
 	}
 }

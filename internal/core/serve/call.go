@@ -379,7 +379,7 @@ func (call *Call) resumeDeadline(deadline time.Time) {
 // n greater than 0.
 func (call *Call) HasRoom(n int) bool {
 	c := call.c
-	if n == 0 || n <= smallResponse && !c.s.overSoftLimit() {
+	if !c.needsReservation(n) {
 		return true
 	}
 	c.mu.Lock()
@@ -390,7 +390,7 @@ func (call *Call) HasRoom(n int) bool {
 	call.size = n
 	at, _ := slices.BinarySearchFunc(c.calls.deferred, call, func(a, b *Call) int { return a.number - b.number })
 	mayGoFirst := at == 0 || n <= smallResponse
-	if mayGoFirst && c.reserve(call) {
+	if mayGoFirst && c.reserve(call, n) {
 		return true
 	}
 	if call.Prepaid > 0 && c.isDue(call) {
@@ -405,12 +405,50 @@ func (call *Call) HasRoom(n int) bool {
 	return false
 }
 
-// reserve tries to reserve output buffer space for the response to the request k, and reports whether it succeeded. The
+// ShareRoom reserves output buffer space for the group that call leads (see [Joiner]), and divides the space among the
+// group's requests. sizes lists the sizes of their responses in bytes, beginning with call's. ShareRoom returns how
+// many of the requests may finish without the risk of closing the connection. That number always includes call itself,
+// which must use [Call.HasRoom] first if it can be postponed.
+//
+// The space that call has not reserved yet is taken all at once, or not at all. Reserving it per response would let one
+// stalled client fill the output buffers right up to the soft limit, above which no client's requests form groups (see
+// [Call.Crowded]).
+func (call *Call) ShareRoom(sizes []int) int {
+	c, total := call.c, 0
+	for _, size := range sizes {
+		total += size
+	}
+	if !c.needsReservation(total) {
+		return len(sizes)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if total > call.reserved {
+		c.reserve(call, total-call.reserved) // If that fails, an earlier reservation may cover some responses.
+	}
+	member := call
+	for i := 1; i < len(sizes); i++ {
+		if call.reserved < sizes[0]+sizes[i] {
+			return i
+		}
+		member = member.follower
+		member.reserved += sizes[i]
+		call.reserved -= sizes[i]
+	}
+	return len(sizes)
+}
+
+// needsReservation reports whether n bytes of responses need reserved output buffer space.
+func (c *Conn) needsReservation(n int) bool {
+	return n > smallResponse || n > 0 && c.s.overSoftLimit()
+}
+
+// reserve tries to reserve n more bytes of output buffer space for the request k, and reports whether it succeeded. The
 // reserved bytes count toward Limits.MaxUntaken immediately. The caller holds c.mu.
-func (c *Conn) reserve(k *Call) bool {
+func (c *Conn) reserve(k *Call, n int) bool {
 	size, limit := c.out.size+c.calls.reserved, c.s.softOutputLimit()
 	switch {
-	case !c.s.cfg.Ordered && size > 0 && size+k.size > maxConnBuffer:
+	case !c.s.cfg.Ordered && size > 0 && size+n > maxConnBuffer:
 		return false
 	// The client is waiting for exactly this response, and later responses cannot be sent before it. So let this
 	// response use a higher output buffer limit.
@@ -419,12 +457,12 @@ func (c *Conn) reserve(k *Call) bool {
 	}
 	for all := &c.s.counters.untaken; ; {
 		now := all.Load()
-		if now+int64(k.size) > int64(limit) && size+k.size > c.fairShare(limit) {
+		if now+int64(n) > int64(limit) && size+n > c.fairShare(limit) {
 			return false
 		}
-		if all.CompareAndSwap(now, now+int64(k.size)) {
-			k.reserved = k.size
-			c.calls.reserved += k.reserved
+		if all.CompareAndSwap(now, now+int64(n)) {
+			k.reserved += n
+			c.calls.reserved += n
 			return true
 		}
 	}
@@ -464,7 +502,7 @@ func (c *Conn) retryDeferred() {
 			continue
 		}
 		dead := c.broken != nil || k.responded
-		due, found := c.isDue(k), !dead && c.reserve(k)
+		due, found := c.isDue(k), !dead && c.reserve(k, k.size)
 		// The request's timeout was paused while the client had earlier responses to read. That wait is over, so
 		// restart the timeout.
 		if k.deadlinePaused && (due || found) {

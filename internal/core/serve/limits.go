@@ -36,8 +36,8 @@ type Limits struct {
 	// The limit affects only connections that buffer more than an equal share of it, and more than 64 KiB. When the
 	// total passes three quarters of the limit, the server stops reading from those connections. When the total passes
 	// the limit, the server closes each of them at its next response of more than 256 bytes. Requests that only read
-	// data are postponed instead, until their response fits (see Call.HasRoom). If pipelined reads execute together,
-	// only the first is sure not to close the connection.
+	// data are postponed instead, until their response fits (see Call.HasRoom). A pipelined read cannot be postponed
+	// if it shares a commit with a later write.
 	MaxUntaken int
 	// MaxHeld is the maximum total bytes of the requests in flight in the whole server. The default is 256 MiB. Above
 	// the limit, the server stops reading from connections that hold more than their fair share and more than 64 KiB.
