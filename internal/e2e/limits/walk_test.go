@@ -37,7 +37,8 @@ type load struct {
 	// words is the text of a Redis test case, split into words. Placeholders among them, such as LIST, name values that
 	// must be stored before the test.
 	words   []string
-	fails   bool // fails is true if the request is expected to fail even when only one client sends it.
+	fails   bool   // fails is true if the request is expected to fail even when only one client sends it.
+	setUp   string // setUp, unless it is empty, is a Redis command that stores further values before the test.
 	request func() string
 	// read reads the replies to n commands, and returns the error among them, if there is one.
 	read func(r *bufio.Reader, n int) (refusal string, err error)
@@ -121,6 +122,9 @@ func (at *target) prepare(t *testing.T, l load) {
 		for i := range 6 {
 			commands = append(commands, encodeRedis(fmt.Sprintf("mset 25000*%d%%,v", i)))
 		}
+	}
+	if l.setUp != "" {
+		commands = append(commands, l.setUp)
 	}
 	if l.protocol == "memcached" {
 		commands = append(commands, fronttest.Command("SET", memcachedKey, strings.Repeat("x", 512<<10)))
