@@ -281,6 +281,19 @@ tests:
               description: "Run dc_admin check for the cause, the affected clients and the remedy."
       - {eval_time: 7m, alertname: DistcacheClientsAffected}
 
+  - name: the leader is overloaded, and only the proxies see the failed writes
+    interval: 15s
+    input_series:
+      - {series: 'distcache_client_warnings{job="distcache", instance="n1", kind="overload"}', values: '0x8 1x40'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: DistcacheClientsAffected
+        exp_alerts:
+          - exp_labels: {severity: warning, job: distcache, kind: overload}
+            exp_annotations:
+              summary: "distcache has a warning about its clients: overload"
+              description: "Run dc_admin check for the cause, the affected clients and the remedy."
+
   - name: a member has left the targets of cluster a, is down in cluster b, and is joining cluster c
     interval: 1m
     input_series:

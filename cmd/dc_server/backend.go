@@ -16,6 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/internal/app/metrics/node"
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -41,7 +42,8 @@ type backend struct {
 	// unloggedEvictions returns the number of evictions of which the store does not warn by itself. A replicated store
 	// warns of records, for which it can name the database.
 	unloggedEvictions func() uint64
-	beforeLeave       func() // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
+	overloads         func() uint64 // overloads returns the store's count of [symptom.Overloads].
+	beforeLeave       func()        // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
 }
 
 // An itemCounter counts the sessions and records that a store holds, and those that it has dropped.
@@ -87,6 +89,7 @@ func openMemory(opts *options) *backend {
 			_, evicted := store.Dropped()
 			return evicted
 		},
+		overloads: func() uint64 { return 0 },
 	}
 }
 
@@ -157,6 +160,7 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 		},
 		setRecent:         store.SetRecent,
 		unloggedEvictions: func() uint64 { return evictedSessions(store) },
+		overloads:         func() uint64 { return symptom.Overloads(store) },
 	}
 	back.node = durableNode{store, back}
 	return back, nil

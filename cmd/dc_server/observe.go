@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin/web"
 	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/access"
 )
 
@@ -41,7 +42,7 @@ func (s *service) observe(reg *prometheus.Registry) {
 	}
 	s.admin.Handle("GET /metrics", metrics.Handler(reg))
 	stats := &statsPublisher{opts: s.opts, back: s.back, symptoms: s.clients.Symptoms,
-		memoryLimit: s.opts.daemon.MemoryLimit()}
+		memoryLimit: s.opts.daemon.MemoryLimit(), log: ratelog.New(s.log)}
 	s.admin.BeforeStatus = stats.publish
 	s.sampler = metrics.NewSampler(reg, stats.setLoad, s.clients.Callers)
 	s.admin.Handle("GET /v1/figures", s.sampler)

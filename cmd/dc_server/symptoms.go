@@ -2,12 +2,14 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/symptom"
 )
 
@@ -18,10 +20,12 @@ type statsPublisher struct {
 	back        *backend
 	symptoms    *symptom.Tracker
 	memoryLimit int64
+	log         *ratelog.Logger
 
 	// These fields are used only by the sampler's goroutine, which calls setLoad.
 	failures          admin.FailureRecorder
-	samplesSinceReady int // counts from when the node was first ready, up to startupSamples
+	overloads         uint64 // the result of backend.overloads at the previous sample
+	samplesSinceReady int    // counts from when the node was first ready, up to startupSamples
 
 	mu          sync.Mutex
 	load        loadstats.Recent
@@ -32,6 +36,7 @@ type statsPublisher struct {
 // setLoad publishes new load statistics.
 func (p *statsPublisher) setLoad(load *loadstats.Recent) {
 	p.recordFailures(load)
+	p.recordOverload()
 	p.mu.Lock()
 	p.load = *load
 	p.mu.Unlock()
@@ -49,6 +54,22 @@ func (p *statsPublisher) recordFailures(load *loadstats.Recent) {
 		p.failures.Record(p.symptoms, load)
 	case p.samplesSinceReady > 0 || p.isReady():
 		p.samplesSinceReady++
+	}
+}
+
+// recordOverload records one event if this node has been an overloaded leader since the previous sample. A warning
+// takes several events, so the backlog after a single stall causes none, neither in the status nor in the log.
+func (p *statsPublisher) recordOverload() {
+	before := p.overloads
+	p.overloads = p.back.overloads()
+	if p.overloads <= before {
+		return
+	}
+	dropped := symptom.Symptom{Cause: symptom.DroppedWrites}
+	p.symptoms.Add(dropped, 1)
+	if slices.Contains(p.symptoms.List(), dropped) {
+		p.log.WarnOf("", "the cluster is overloaded: writes fail, because they arrive faster than the leader can "+
+			"commit them; run dc_admin check")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,7 +13,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -158,6 +161,34 @@ func TestNodeRemembersFailuresOnlyAfterStartup(t *testing.T) {
 		}
 		if got := p.symptoms.List(); len(got) != step.want {
 			t.Fatalf("after step %d, the symptoms are %q", i, got)
+		}
+	}
+}
+
+func TestOnlyLastingOverloadIsNamed(t *testing.T) {
+	var overloads uint64
+	var log testutil.Buffer
+	p := &statsPublisher{opts: &options{tls: new(config.TLS)}, symptoms: symptom.NewTracker(),
+		log: ratelog.New(slog.New(slog.NewTextHandler(&log, nil)))}
+	p.opts.memory = true
+	p.back = openMemory(p.opts)
+	defer p.back.close()
+	p.back.overloads = func() uint64 { return overloads }
+	for i, step := range []struct {
+		counts []uint64 // the store's count at each sample
+		want   int
+	}{
+		{[]uint64{0, 0, 0, 0, 0, 0}, 0},
+		{[]uint64{100, 200, 200, 200, 200, 200}, 0}, // the backlog after a stall
+		{[]uint64{0, 0, 0, 0, 0, 0}, 0},             // The node has joined another cluster.
+		{[]uint64{1, 2, 3, 4, 5, 6}, 1},
+	} {
+		for _, overloads = range step.counts {
+			p.setLoad(new(loadstats.Recent))
+		}
+		warnings := p.back.node.Status().Recent.Warnings[symptom.KindOverload]
+		if len(warnings) != step.want || strings.Count(log.String(), "the cluster is overloaded") != step.want {
+			t.Fatalf("after step %d, the warnings are %q, and the log is %q", i, warnings, log.String())
 		}
 	}
 }

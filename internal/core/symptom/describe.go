@@ -27,6 +27,10 @@ func (s Symptom) describe() string {
 	case FailingRequests:
 		return "requests failed " + recently + ", because the cluster was full or did not respond in time; the log " +
 			"has the errors"
+	case DroppedWrites:
+		return "the cluster was overloaded " + recently + ": writes failed, because they arrived faster than the " +
+			"leader could commit them; limit the clients' workers, or find the slow disk, network or CPU with " +
+			"dc_admin top"
 	case NoSuchDatabase:
 		return fmt.Sprintf("a Redis client ignored a refused SELECT and used database %d instead %s%s, so "+
 			"applications may share keys and logins; give each application its own database from 0 to 15",

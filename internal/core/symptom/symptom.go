@@ -24,6 +24,7 @@ const (
 	NoPermission    Cause = "permission"
 	AccessRules     Cause = "access"
 	Overloaded      Cause = "overloaded"
+	DroppedWrites   Cause = "dropped-writes"
 	FailingRequests Cause = "failing"
 	ConnectionLimit Cause = "connections"
 	Displaced       Cause = "displaced"
@@ -79,6 +80,7 @@ var rules = map[Cause]rule{
 	NoPermission:    {kind: KindRefusedRequests, minEvents: repeatedly},
 	AccessRules:     {kind: KindRefusedRequests, minEvents: repeatedly, nodeOnly: true},
 	Overloaded:      {kind: KindOverload, minEvents: repeatedly},
+	DroppedWrites:   {kind: KindOverload, minEvents: repeatedly, nodeOnly: true},
 	FailingRequests: {kind: KindFailedRequests, minEvents: repeatedly},
 	ConnectionLimit: {kind: KindRefusedConnections, minEvents: 1},
 	Displaced:       {kind: KindDisconnected, minEvents: 1, nodeOnly: true},
@@ -92,6 +94,11 @@ var rules = map[Cause]rule{
 	LowMemory:       {kind: KindMemoryLimit, nodeOnly: true},
 	LastServer:      {kind: KindLastServer},
 }
+
+// Overloads returns a count that grows while a *raftstore.Store leads its cluster, and drops writes because they arrive
+// faster than it commits them. The count restarts when the node joins another cluster. Package raftstore sets this
+// variable, because a method would become part of its public API.
+var Overloads func(store any) uint64
 
 // These are the values of Symptom.Protocol. The metrics use the same names.
 const (

@@ -105,3 +105,60 @@ func TestOneSlowWrite(t *testing.T) {
 		t.Errorf("got %+v, want all operations to succeed", o)
 	}
 }
+
+// TestWhichDroppedWritesAreOverload queues writes behind an entry that is in flight, lets some of them be dropped, and
+// then commits the rest. Each entry has room for one write.
+func TestWhichDroppedWritesAreOverload(t *testing.T) {
+	write := removeOps("a session of a client")
+	restorePart := []entry.Op{{Kind: entry.Stage, ID: []byte("restore"), Data: make([]byte, maxLargeEntryBytes)}}
+	for name, c := range map[string]struct {
+		ops                []entry.Op
+		queued             int
+		wait               time.Duration
+		withdraw, diskFull bool
+		want               uint64
+	}{
+		"backlog":            {ops: write, queued: 5, wait: queueTimeout / 2},
+		"refused":            {ops: write, queued: 100, want: 1},
+		"timed out":          {ops: write, queued: 5, wait: 2 * queueTimeout, want: 1},
+		"withdrawn":          {ops: write, queued: 5, wait: minOverloadWait, withdraw: true, want: 1},
+		"withdrawn at once":  {ops: write, queued: 5, withdraw: true},
+		"without a backlog":  {ops: write, queued: 1, wait: 2 * queueTimeout},
+		"with a full disk":   {ops: write, queued: 100, diskFull: true},
+		"parts of a restore": {ops: restorePart, queued: 5, wait: 2 * queueTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newGatedProposer(200)
+				g.release = make(chan struct{})
+				opts := testOptions(g, sizeOf(write), 1)
+				opts.Waiting = 50 * sizeOf(c.ops)
+				b := New(opts)
+				defer b.Close()
+				b.SetDiskFull(c.diskFull)
+				ignore := func([]entry.Result, error) {}
+				b.Submit(write, ignore)
+				<-g.entered
+				var last *Proposal
+				for range c.queued {
+					last = b.Submit(c.ops, ignore)
+				}
+				time.Sleep(c.wait)
+				if c.withdraw {
+					b.Withdraw(last)
+				}
+				if b.Overloads() != 0 {
+					t.Error("a stall counts as overload")
+				}
+				close(g.release)
+				synctest.Wait()
+				b.Settle(t.Context())
+				b.Submit(write, ignore)
+				b.Settle(t.Context())
+				if got := b.Overloads(); got != c.want {
+					t.Errorf("got %d overloads, want %d", got, c.want)
+				}
+			})
+		})
+	}
+}
