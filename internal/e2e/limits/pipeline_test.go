@@ -5,14 +5,15 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestPipelinedReads checks that clients keep their connections if they all fetch many cached values at once, although
-// the replies together exceed the output buffer limit.
+// TestPipelinedReads checks that all clients are served if they each fetch many cached values at once, although the
+// replies together exceed the output buffer limit.
 func TestPipelinedReads(t *testing.T) {
 	if os.Getenv("DISTCACHE_LIMITS") == "" {
 		t.Skip("run make limits")
@@ -21,12 +22,34 @@ func TestPipelinedReads(t *testing.T) {
 	testutil.OK(t, err)
 	for _, program := range []string{"dc_server", "dc_client"} {
 		t.Run(program, func(t *testing.T) {
-			at := start(t, bin, program)
+			at := start(t, bin, program, "-timeout", replyTime.String()) // On a slow machine, no read may time out.
 			for _, l := range pipelinedReads() {
-				t.Run(l.protocol+"/"+l.name, func(t *testing.T) { at.walk(t, l) })
+				t.Run(l.protocol+"/"+l.name, func(t *testing.T) { at.fetchTogether(t, l) })
 			}
 		})
 	}
+}
+
+// fetchTogether sends l from all clients at once, for several rounds. No request may fail.
+func (at *target) fetchTogether(t *testing.T, l load) {
+	const rounds = 5
+	at.prepare(t, l)
+	stop, request := at.watchMemory(), l.request()
+	for round := 0; round < rounds && !t.Failed(); round++ {
+		var wg sync.WaitGroup
+		for i := range clients {
+			wg.Go(func() {
+				own := strings.ReplaceAll(request, ownKey, fmt.Sprintf("own%03d", i))
+				if refusal, err := at.send(l, own); refusal != "" || err != nil {
+					t.Errorf("in round %d, client %d got %q, %v", round, i, refusal, err)
+				}
+			})
+		}
+		wg.Wait()
+	}
+	peaks := stop()
+	t.Logf("peak %v MiB", peaks)
+	at.checkProcesses(t, peaks)
 }
 
 // pipelinedReads returns requests that each read 100 values of 10 kB.

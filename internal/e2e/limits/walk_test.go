@@ -69,10 +69,11 @@ func TestWalk(t *testing.T) {
 	}
 }
 
-func start(t *testing.T, bin, program string) *target {
+func start(t *testing.T, bin, program string, moreFlags ...string) *target {
 	at := &target{dir: testutil.ShortDir(t)}
 	run := func(name string, flags ...string) {
 		flags = append(flags, "-memory-limit", strconv.Itoa(memoryLimit), "-allow-flush")
+		flags = append(flags, moreFlags...)
 		if name == program {
 			flags = append(flags, "-redis", "UNIX:"+at.dir+"/redis", "-memcached", "UNIX:"+at.dir+"/memcached")
 		}
@@ -188,6 +189,11 @@ func (at *target) walk(t *testing.T, l load) {
 	if busy == clients {
 		t.Error("all clients were refused")
 	}
+	at.checkProcesses(t, peaks)
+}
+
+// checkProcesses fails the test if a process has died, or if its peak memory in MiB exceeds its limit by more than 50%.
+func (at *target) checkProcesses(t *testing.T, peaks []int64) {
 	for i, p := range at.processes {
 		testutil.OK(t, p.Died())
 		if peaks[i]<<20 > memoryLimit*3/2 {
