@@ -68,7 +68,7 @@ func TestPipelinedReadsWaitForRoom(t *testing.T) {
 			}
 			for i, c := range all {
 				if hasWrite {
-					c.Send(fmt.Sprintf("INCR views%d\r\n%s%[2]s", i, s.gets))
+					c.Send(fmt.Sprintf("GET views%d\r\nINCR views%[1]d\r\n%[2]s%[2]s", i, s.gets))
 				} else {
 					c.Send(s.gets + s.gets)
 				}
@@ -82,7 +82,7 @@ func TestPipelinedReadsWaitForRoom(t *testing.T) {
 					c.Want(s.replies)
 				}
 				if hasWrite {
-					c.Want(":1\r\n")
+					c.Want("$-1\r\n:1\r\n")
 				}
 				c.Want(s.replies)
 				c.Want(s.replies)
@@ -113,6 +113,12 @@ func TestStalledClientSlowsNoOtherPipeline(t *testing.T) {
 		worker.Want(s.replies)
 		if got := s.store.Requests.Load() - before; got != 1 {
 			t.Errorf("the pipeline took %d requests to the store, want 1", got)
+		}
+		before = s.store.Requests.Load()
+		worker.Send("INCR views\r\n" + s.gets)
+		worker.Want(":1\r\n" + s.replies)
+		if got := s.store.Requests.Load() - before; got != 2 {
+			t.Errorf("the pipeline with a write took %d requests to the store, want a read and a commit", got)
 		}
 	})
 }
