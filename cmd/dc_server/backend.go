@@ -42,8 +42,9 @@ type backend struct {
 	// unloggedEvictions returns the number of evictions of which the store does not warn by itself. A replicated store
 	// warns of records, for which it can name the database.
 	unloggedEvictions func() uint64
-	overloads         func() uint64 // overloads returns the store's count of [symptom.Overloads].
-	beforeLeave       func()        // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
+	// overloads returns the store's count of [symptom.Overloads].
+	overloads   func() uint64
+	beforeLeave func() // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
 }
 
 // An itemCounter counts the sessions and records that a store holds, and those that it has dropped.
