@@ -46,7 +46,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	return results, nil
 }
 
-// mustFlush reports whether the log entry in data must wait for the background flusher. There are three reasons to wait:
+// mustFlush reports whether the log entry in data must wait for the background flusher. It waits for three reasons:
 //   - Too much data is unflushed.
 //   - The next flush already has as many changes as the memory allows; see flushlimit.go.
 //   - The entry could use up the free generation numbers. Emptying a namespace takes one, and the old number becomes
