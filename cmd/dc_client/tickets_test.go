@@ -57,14 +57,21 @@ func TestPrivateTickets(t *testing.T) {
 	wantReply(t, redis, "FUNCTION FLUSH\r\n", "-")
 }
 
-func TestWarningOfExposedTicketKeys(t *testing.T) {
-	t.Parallel()
-	dir := testutil.ShortDir(t)
+// serveKeySet serves a store with the key set "web". It returns a new directory, which holds the socket "server".
+func serveKeySet(t *testing.T) (dir string) {
+	t.Helper()
+	dir = testutil.ShortDir(t)
 	memory := store.NewMemory(0)
-	defer memory.Close()
+	t.Cleanup(func() { memory.Close() })
 	serve(t, dir+"/server", memory)
 	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
 	testutil.OK(t, err)
+	return dir
+}
+
+func TestWarningOfExposedTicketKeys(t *testing.T) {
+	t.Parallel()
+	dir := serveKeySet(t)
 	p, err := proxy.New(proxy.Config{Servers: []proxy.Server{proxy.At(testAddress(t, "UNIX:"+dir+"/server"), -1)}})
 	testutil.OK(t, err)
 	defer p.Close()
@@ -148,12 +155,7 @@ func TestTicketKeys(t *testing.T) {
 // command line, reaches the admin routes. Only the proxy's log has the standard error.
 func TestFailedTicketsCommandIsNotShown(t *testing.T) {
 	t.Parallel()
-	dir := testutil.ShortDir(t)
-	memory := store.NewMemory(0)
-	defer memory.Close()
-	serve(t, dir+"/server", memory)
-	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
-	testutil.OK(t, err)
+	dir := serveKeySet(t)
 	p := start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/proxy", "-admin", "UNIX:"+dir+"/admin",
 		"-tickets", "web=nginx:"+dir+"/key", "-tickets-run", "true",
 		"-tickets-run", "echo printed-word >&2; exit 3; unprinted-word")
@@ -178,12 +180,7 @@ func TestFailedTicketsCommandIsNotShown(t *testing.T) {
 // key set.
 func TestMissingKeySetIsAProblem(t *testing.T) {
 	t.Parallel()
-	dir := testutil.ShortDir(t)
-	memory := store.NewMemory(0)
-	defer memory.Close()
-	serve(t, dir+"/server", memory)
-	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
-	testutil.OK(t, err)
+	dir := serveKeySet(t)
 	start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/proxy", "-admin", "UNIX:"+dir+"/admin",
 		"-tickets", "web=nginx:"+dir+"/good", "-tickets", "wbe=nginx:"+dir+"/bad")
 	testutil.Until(t, func() error {
