@@ -28,7 +28,7 @@ type slowRead struct{ lookup }
 // end completes the read: it reads the item from the state file and offers it to the cache, as Get does.
 func (r slowRead) end(t testing.TB, m *Machine) {
 	t.Helper()
-	_, value, err := readItem(r.db, sessionKey(r.expiry, r.seq))
+	_, value, err := readItem(r.db, sessionKey(r.expiry, r.seq), r.sizeHint)
 	if err != nil && !errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 		t.Fatal(err)
 	}

@@ -324,3 +324,26 @@ func TestMalformedNestedBucket(t *testing.T) {
 		}
 	}
 }
+
+// TestReadSearchesOnce counts bbolt's cursors, because each search takes one. A value that is out of line takes one
+// more cursor for its own page.
+func TestReadSearchesOnce(t *testing.T) {
+	cursors := func(h entry.Header, value string) int64 {
+		m := newMachine(t, manualFlush)
+		applyNext(t, m, h, setStringOp("key", value))
+		flush(t, m)
+		m.cache = newCache(0)
+		before := m.db.Stats()
+		if _, there, err := m.Get(Records, []byte("key"), 0); !there || err != nil {
+			t.Fatalf("the record exists: %t, error %v", there, err)
+		}
+		after := m.db.Stats()
+		return after.TxStats.GetCursorCount() - before.TxStats.GetCursorCount()
+	}
+	small := cursors(withOutOfLine, "small")
+	inLeaf, outOfLine := cursors(allInline, largeValue), cursors(withOutOfLine, largeValue)
+	if inLeaf != small || outOfLine != small+1 {
+		t.Errorf("got %d cursors for a small value, %d for a large one in its leaf, and %d out of line", small, inLeaf,
+			outOfLine)
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
 )
@@ -61,7 +62,7 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 		d.Bytes = dataOf(f.value)
 		return true, nil
 	}
-	x, value, err := readItem(f.db, f.key)
+	x, value, err := readItem(f.db, f.key, f.sizeHint)
 	if value != nil {
 		if f.place == onDisk {
 			m.cache.putIfUnchanged(f.seq, value, f.invalidations)
@@ -97,6 +98,8 @@ type lookup struct {
 	// value is the item's encoded value if it is in memory, or nil if it must be read from the state file.
 	value []byte
 	key   [keySize]byte // key is where the state file holds the value, if the field value is nil.
+	// sizeHint is the approximate size of the stored value, or 0 if no value can be out of line yet.
+	sizeHint int
 	// invalidations is the read cache's counter of invalidations when the item was looked up; see cache.putIfUnchanged.
 	invalidations uint64
 	db            *bbolt.DB
@@ -125,6 +128,9 @@ func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
 		}
 		x := s.index.at(r)
 		f.metadata, f.size = x.metadata, x.size
+		if m.c.level >= level.OutOfLine {
+			f.sizeHint = len(id) + int(x.size)
+		}
 		if f.place == onDisk {
 			f.key = sessionKey(f.expiry, f.seq)
 			f.value, f.invalidations = m.cache.get(f.seq)
@@ -154,18 +160,18 @@ func (m *Machine) live(s *space, id []byte, now uint64) ref {
 }
 
 // readItem reads the item stored under key in db, and returns it both decoded and encoded. value is nil if the key does
-// not exist.
-func readItem(db *bbolt.DB, key [keySize]byte) (x item, value []byte, err error) {
+// not exist. For sizeHint, see boltfile.GetWithHint.
+func readItem(db *bbolt.DB, key [keySize]byte, sizeHint int) (x item, value []byte, err error) {
 	err = boltfile.View(db, func(tx *bbolt.Tx) (err error) {
-		x, value, err = itemIn(tx.Bucket(sessionsBucket), key)
+		x, value, err = itemIn(tx.Bucket(sessionsBucket), key, sizeHint)
 		return err
 	})
 	return x, value, err
 }
 
 // itemIn is like readItem, but reads from the bucket of an open transaction. Its results outlive that transaction.
-func itemIn(items *bbolt.Bucket, key [keySize]byte) (x item, value []byte, err error) {
-	record := boltfile.Get(items, key[:])
+func itemIn(items *bbolt.Bucket, key [keySize]byte, sizeHint int) (x item, value []byte, err error) {
+	record := boltfile.GetWithHint(items, key[:], sizeHint)
 	if record == nil {
 		return x, nil, nil
 	}

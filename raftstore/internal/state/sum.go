@@ -71,7 +71,7 @@ func (s *fileSum) track(tx *bbolt.Tx, name []byte) *summedBucket {
 
 // Put stores a value that ends with its checksum. It replaces a value in either layout.
 func (b *summedBucket) Put(key, stored []byte) error {
-	isOutOfLine := b.outOfLine && boltfile.IsLarge(b.bucket, stored)
+	isOutOfLine := b.outOfLine && boltfile.IsLarge(b.bucket, len(stored))
 	if !b.isKnownAbsent(key) {
 		var old []byte
 		b.next, old = b.cursor.Seek(key)

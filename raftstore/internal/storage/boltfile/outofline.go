@@ -18,9 +18,9 @@ import (
 // errNestedBucket reports a violation of the first invariant.
 var errNestedBucket = fmt.Errorf("%w: a nested bucket does not hold exactly its own value", ErrDamaged)
 
-// IsLarge reports whether value should be stored out of line in b. It should if it takes more than half a page. No leaf
-// then exceeds three pages.
-func IsLarge(b *bbolt.Bucket, value []byte) bool { return len(value) > b.Tx().DB().Info().PageSize/2 }
+// IsLarge reports whether a value of the given size should be stored out of line in b. It should if it takes more than
+// half a page. No leaf then exceeds three pages.
+func IsLarge(b *bbolt.Bucket, size int) bool { return size > b.Tx().DB().Info().PageSize/2 }
 
 // PutOutOfLine stores value in a nested bucket of b. The key must not exist in b.
 func PutOutOfLine(b *bbolt.Bucket, key, value []byte) error {
@@ -33,14 +33,22 @@ func PutOutOfLine(b *bbolt.Bucket, key, value []byte) error {
 
 // Get is like [bbolt.Bucket.Get], but also finds a value that is out of line. For a damaged nested bucket, it returns
 // an empty value, which is not nil and fails any checksum.
-func Get(b *bbolt.Bucket, key []byte) []byte {
-	if value := b.Get(key); value != nil {
+func Get(b *bbolt.Bucket, key []byte) []byte { return GetWithHint(b, key, 0) }
+
+// GetWithHint is like Get, but first searches for the layout that a value of size sizeHint would have. bbolt needs one
+// search for each layout. A wrong hint costs the second search, and never changes the result.
+func GetWithHint(b *bbolt.Bucket, key []byte, sizeHint int) []byte {
+	first, second := (*bbolt.Bucket).Get, getOutOfLine
+	if IsLarge(b, sizeHint) {
+		first, second = second, first
+	}
+	if value := first(b, key); value != nil {
 		return value
 	}
-	return getOutOfLine(b, key)
+	return second(b, key)
 }
 
-// getOutOfLine is like Get, for a key that has no value in its leaf.
+// getOutOfLine is like Get, but returns nil for a value in its leaf.
 func getOutOfLine(b *bbolt.Bucket, key []byte) []byte {
 	nested := b.Bucket(key)
 	if nested == nil {

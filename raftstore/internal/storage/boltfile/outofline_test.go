@@ -54,6 +54,10 @@ func TestReadersAcceptBothLayouts(t *testing.T) {
 			b := tx.Bucket(itemsBucket)
 			return b.ForEach(func(key, _ []byte) error { return f(key, Get(b, key)) })
 		},
+		"GetWithHint": func(tx *bbolt.Tx, f func(key, value []byte) error) error {
+			b := tx.Bucket(itemsBucket)
+			return b.ForEach(func(key, _ []byte) error { return f(key, GetWithHint(b, key, 1<<20)) })
+		},
 	}
 	for _, cacheBytes := range []int64{1 << 30, 1} {
 		defer AssumeCache(cacheBytes)()
