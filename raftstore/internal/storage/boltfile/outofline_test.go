@@ -132,3 +132,22 @@ func TestFileOrderFindsTheSameDamageOutOfLine(t *testing.T) {
 		t.Error("no damage was found")
 	}
 }
+
+// TestCheckRefusesForeignKeysOutOfLine checks that the walker finds the damage itself, without a value's checksum.
+func TestCheckRefusesForeignKeysOutOfLine(t *testing.T) {
+	const name = "name"
+	for _, keys := range [][]string{{"other"}, {name, "other"}} {
+		db := scattered(t)
+		testutil.OK(t, db.Update(func(tx *bbolt.Tx) error {
+			nested, err := tx.Bucket(itemsBucket).CreateBucket([]byte(name))
+			testutil.OK(t, err)
+			for _, key := range keys {
+				testutil.OK(t, nested.Put([]byte(key), make([]byte, minPageSize)))
+			}
+			return nil
+		}))
+		if err := copyOf(t, db).Check(mixedLayout, ignoreKey); !errors.Is(err, ErrDamaged) {
+			t.Errorf("got %v for a nested bucket with the keys %q", err, keys)
+		}
+	}
+}
