@@ -223,9 +223,7 @@ func (w diskWatch) measureSpareSpace() {
 		return
 	}
 	reserve := max(w.settings.DiskReserve, min(defaultReserve, all/smallDiskDivisor))
-	// A value may take twice its size in whole pages, even if it takes less in the current file. Tiny items take more.
-	secondFile := max(2*int64(w.State.Bytes()), w.State.UsedFileBytes())
-	w.Log.SetSpareSpace(free - 2*reserve - secondFile)
+	w.Log.SetSpareSpace(free - 2*reserve - w.State.CompactedFileBytes())
 }
 
 // measureDrainSpace records how many bytes this node can still write on a nearly full disk, where only operations that

@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,6 +43,26 @@ func TestFileSize(t *testing.T) {
 		}
 		if rewritten > limit || compacted > maxRatio {
 			t.Errorf("values of %d bytes exceed the guide's figure", size)
+		}
+		testutil.OK(t, m.Close())
+	}
+}
+
+// TestCompactedFileBytes checks the estimate for a file that is still in the older layout.
+func TestCompactedFileBytes(t *testing.T) {
+	for _, size := range []int{1, 4200} {
+		m := newMachineWithPageSize(t, 4<<10, manualFlush)
+		var ops []entry.Op
+		for i := range 500 {
+			ops = append(ops, setStringOp(fmt.Sprint(i), strings.Repeat("x", size)))
+		}
+		applyNext(t, m, allInline, ops...)
+		flush(t, m)
+		estimate := m.CompactedFileBytes()
+		applyNext(t, m, withOutOfLine)
+		compact(t, m)
+		if got := m.UsedFileBytes(); got > estimate {
+			t.Errorf("values of %d bytes: the compacted file has %d bytes, the estimate was %d", size, got, estimate)
 		}
 		testutil.OK(t, m.Close())
 	}
