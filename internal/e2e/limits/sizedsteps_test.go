@@ -138,6 +138,14 @@ func (r *sizedRun) restore(ctx context.Context) error {
 // compact compacts a node while the site moves many pages, which the node must then copy again.
 func (r *sizedRun) compact(ctx context.Context) error {
 	node := r.anyMember()
+	// A new node with a seal key compacts itself once, and refuses a second compaction meanwhile.
+	err := await(ctx, "the node's own compaction", func() (bool, error) {
+		status, err := node.Status(ctx)
+		return status.SealedSince != nil, err
+	})
+	if err != nil {
+		return err
+	}
 	pages := r.pick(r.pages, 1000)
 	writes := slices.Concat(r.setAll(pages[:100], r.pick(r.logins, 1000)), r.renewAll(pages[100:]))
 	shuffle(r.random, writes)
