@@ -113,12 +113,7 @@ func testAddress(t *testing.T, text string) wire.Address {
 // TestTicketKeys checks that two proxies write identical TLS ticket keys to their local files.
 func TestTicketKeys(t *testing.T) {
 	t.Parallel()
-	dir := testutil.ShortDir(t)
-	memory := store.NewMemory(0)
-	defer memory.Close()
-	serve(t, filepath.Join(dir, "server"), memory)
-	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
-	testutil.OK(t, err)
+	dir := serveKeySet(t)
 	var files []string
 	for _, name := range []string{"a", "b"} {
 		file := filepath.Join(dir, name+".key")
