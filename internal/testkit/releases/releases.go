@@ -34,6 +34,7 @@ var All = []Release{
 	{"0.12.0", "655816cf"},
 	{"0.13.0", "08dfa28b"},
 	{"0.14.0", "b445a46f"},
+	{"0.15.0", "7069f3c2"},
 }
 
 // First returns the oldest release.
