@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -37,6 +39,38 @@ func TestCompact(t *testing.T) {
 `
 	if got := mustRun(t, "compact", "-json"); got != want {
 		t.Errorf("got %s", got)
+	}
+}
+
+// A purgingNode is a fake node that supports "compact -purge".
+type purgingNode struct{ fakeNode }
+
+func (p *purgingNode) Purge(context.Context) (raftstore.Compacted, error) {
+	return p.compacted, p.recordCall("purge")
+}
+
+func TestCompactPurgesOnlyOnRequest(t *testing.T) {
+	node := new(purgingNode)
+	serve(t, node)
+	for want, args := range map[string][]string{"compact": {"compact"}, "purge": {"compact", "-purge"}} {
+		if mustRun(t, args...); node.lastCall != want {
+			t.Errorf("%q calls %q, want %q", args, node.lastCall, want)
+		}
+	}
+}
+
+// TestFailedPurgeIsNoSuccess checks that a plain compaction never takes the place of a purge.
+func TestFailedPurgeIsNoSuccess(t *testing.T) {
+	for want, node := range map[string]admin.Node{
+		"deleted data may remain": &purgingNode{fakeNode{err: errors.New("deleted data may remain")}},
+		"in memory only":          new(fakeNode),
+	} {
+		serve(t, node)
+		var out bytes.Buffer
+		err := run(t.Context(), []string{"compact", "-purge"}, &out, io.Discard)
+		if got := errorOutput(t, err); !strings.Contains(got, want) || out.Len() > 0 {
+			t.Errorf("got the output %q and the error %q, want only an error with %q", &out, got, want)
+		}
 	}
 }
 
