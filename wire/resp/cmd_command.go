@@ -121,12 +121,18 @@ func (cc *clientConn) getKeys(args [][]byte) reply.Static {
 // keyFlagsCost is the temporary memory, in bytes, that COMMAND GETKEYSANDFLAGS needs for the flags of one key.
 const keyFlagsCost = 160
 
-// commandsByKeyFlags lists the commands whose keys do not have the default flags; see keyFlags. A comma separates the
-// flags of the first key from those of the other keys.
+// commandsByKeyFlags lists every command that has keys, under the flags of Redis's key specifications. A comma
+// separates the flags of the first key from those of the other keys. There are no default flags, so that
+// TestEveryKeyHasFlags notices a missing command.
 var commandsByKeyFlags = map[string]string{
 	"RO": "exists hexists hlen hstrlen llen memory|usage object|encoding object|freq object|idletime object|refcount " +
 		"scard sismember strlen touch type watch xlen zcard",
-	"RO access":           "xreadgroup",
+	"RO access": "bitcount bitfield_ro bitpos dump eval_ro evalsha_ro expiretime fcall_ro get getbit getrange hget " +
+		"hgetall hkeys hmget hrandfield hscan hvals lcs lindex lpos lrange mget pexpiretime pttl sdiff sinter " +
+		"sintercard smembers smismember sort_ro srandmember sscan substr sunion ttl xinfo|consumers xinfo|groups " +
+		"xinfo|stream xpending xrange xread xreadgroup xrevrange zcount zdiff zinter zintercard zlexcount zmscore " +
+		"zrandmember zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank " +
+		"zscan zscore zunion",
 	"RO access,OW update": "copy sort",
 	"RM delete":           "del unlink",
 	"OW insert":           "msetnx setnx",
@@ -139,6 +145,8 @@ var commandsByKeyFlags = map[string]string{
 		"xsetid zadd",
 	"RW delete": "hdel lrem ltrim srem xautoclaim xdel xgroup|delconsumer xgroup|destroy xtrim zrem zremrangebylex " +
 		"zremrangebyrank zremrangebyscore",
+	"RW access update": "bitfield decr decrby eval evalsha fcall getex getset hincrby hincrbyfloat incr incrby " +
+		"incrbyfloat move setbit zincrby",
 	"RW access delete": "blmpop blpop brpop bzmpop bzpopmax bzpopmin getdel lmpop lpop rpop " +
 		"spop zmpop zpopmax zpopmin",
 	"RW update,RO access":        "sinterstore",
@@ -165,10 +173,7 @@ func keyFlags(c *tableRow, args [][]byte) []string {
 			return strings.Split(flags, ",")
 		}
 	}
-	if c.Writes {
-		return []string{"RW access update"}
-	}
-	return []string{"RO access"}
+	return []string{""}
 }
 
 // appendCommand appends the first six fields of c's COMMAND INFO entry: name, arity, flags, first key, last key and key
