@@ -1,6 +1,7 @@
 package fronttest
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -16,7 +17,8 @@ import (
 var record = flag.Bool("record", false,
 	"record the reference server's responses in testdata, and ours where a difference is documented")
 
-// A Conversation is a sequence of requests with the expected responses. In a testdata file it is one paragraph:
+// A Conversation is a sequence of requests with the expected responses. In a testdata file it is one paragraph,
+// whose lines have this order:
 //
 //	# name
 //	> a request, one per line
@@ -100,35 +102,68 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	}
 }
 
-// Read parses the conversations in file.
-func Read(t testing.TB, file string) (all []Conversation) {
+// Read parses the conversations in file. It ends the test if the file is malformed, so -record never rewrites such a
+// file.
+func Read(t testing.TB, file string) []Conversation {
 	t.Helper()
-	b, err := os.ReadFile(file)
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, paragraph := range strings.Split(strings.TrimSpace(string(b)), "\n\n") {
-		var c Conversation
-		for _, line := range strings.Split(paragraph, "\n") {
-			kind, rest, _ := strings.Cut(line, " ")
-			switch kind {
-			case "#":
-				c.Name = rest
-			case ">":
-				c.Send = append(c.Send, rest)
-			case "<":
-				c.theirs += rest + "\n"
-			case "!":
-				c.reason = rest
-			case "=":
-				c.ours += rest + "\n"
-			default:
-				t.Fatalf("%s: malformed line %q", file, line)
-			}
-		}
-		all = append(all, c)
+	all, err := parseConversations(string(text))
+	if err != nil {
+		t.Fatalf("%s: %v", file, err)
 	}
 	return all
+}
+
+// parseConversations parses the text of a testdata file.
+func parseConversations(text string) (all []Conversation, err error) {
+	var c *Conversation // c is the current conversation. It is nil after a blank line.
+	for i, line := range strings.Split(text, "\n") {
+		if line == "" {
+			c = nil
+			continue
+		}
+		if c == nil {
+			all = append(all, Conversation{})
+			c = &all[len(all)-1]
+		}
+		if err := c.addLine(line); err != nil {
+			return nil, fmt.Errorf("line %d: %w", i+1, err)
+		}
+	}
+	return all, nil
+}
+
+// addLine adds a line of a testdata file to c. It refuses a line that would overwrite an earlier line, or that belongs
+// to another conversation.
+func (c *Conversation) addLine(line string) error {
+	kind, rest, _ := strings.Cut(line, " ")
+	switch {
+	case kind == "#" && c.Name != "":
+		return fmt.Errorf("the conversation %q has a second heading; put a blank line before it", c.Name)
+	case kind == "#":
+		c.Name = rest
+	case c.Name == "":
+		return errors.New(`a conversation must begin with a heading of the form "# NAME"`)
+	case kind == ">" && c.theirs+c.reason != "":
+		return fmt.Errorf("the conversation %q has a request after its responses or its reason; move the request up, "+
+			"or begin a new conversation", c.Name)
+	case kind == ">":
+		c.Send = append(c.Send, rest)
+	case kind == "<":
+		c.theirs += rest + "\n"
+	case kind == "!" && c.reason != "":
+		return fmt.Errorf("the conversation %q has a second reason; split the conversation", c.Name)
+	case kind == "!":
+		c.reason = rest
+	case kind == "=":
+		c.ours += rest + "\n"
+	default:
+		return fmt.Errorf("malformed line %q", line)
+	}
+	return nil
 }
 
 func write(t *testing.T, file string, all []Conversation) {
