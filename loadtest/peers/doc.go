@@ -2,15 +2,16 @@
 // a separate module, so that distcache does not depend on the etcd and Redis clients.
 //
 // Without a subcommand, it compares workloads as described below. The subcommands collections, failover, farm, hits,
-// keys, messages, pages, queues, scale and short are the other benchmarks of the guides, and "make bench-NAME"
-// runs one. Each has a file of that name. They share their rounds (lab.go), their servers (system.go) and their table
-// (comparison.go). The subcommand failover includes a comparison with Valkey and Sentinel (sentinel.go).
+// keys, messages, pages, queues, scale, scan, shared and short are the other benchmarks of the guides, and
+// "make bench-NAME" runs one. Each has a file of that name. They share their rounds (lab.go), their servers (system.go)
+// and their table (comparison.go). The subcommand failover includes a comparison with Valkey and Sentinel
+// (sentinel.go).
 //
 // In the comparison of workloads and in farm, -delay adds a round-trip time to and between the servers (delay.go). In
-// pages, -delay is the whole round-trip time, including the time that the loopback takes.
+// pages, scan and shared, -delay is the whole round-trip time, including the time that the loopback takes.
 //
-// All benchmarks but pages report the CPU time of each process, and the time that the hypervisor withheld (cpu.go). All
-// mark a round in which that was more than 5 %.
+// All benchmarks but pages, scan and shared report the CPU time of each process. All mark a round in which the
+// hypervisor withheld more than 5 % of the CPU time (cpu.go).
 //
 // # Contestants
 //

@@ -36,6 +36,7 @@ var subcommands = []subcommand{
 	{"queues", "the jobs per second of Sidekiq and BullMQ, beside Redis", 5, queuesFlags},
 	{"scale", "rates, memory, restarts, joins and backups with many sessions", 5, scaleFlags},
 	{"scan", "deleting keys by pattern with a network delay, beside Valkey", 5, scanFlags},
+	{"shared", "concurrent web pages on one shared connection, beside Valkey", 5, sharedFlags},
 	{"short", "a new connection per request through dc_client, from C clients", 5, shortFlags},
 }
 

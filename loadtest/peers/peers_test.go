@@ -152,6 +152,15 @@ func TestPages(t *testing.T) {
 	}
 }
 
+// TestShared checks that the table has the rate and the latency of each number of pages, for both builds.
+func TestShared(t *testing.T) {
+	report := runBench(t, "shared -rounds 1 -duration 10ms -baseline "+buildServer(t))
+	for _, pages := range []string{"16", "200"} {
+		matchAll(t, report, pages+` in flight: pages per second( \| [\d.]+){3}`,
+			pages+` in flight: median latency in ms( \| [\d.]+){3}`)
+	}
+}
+
 // TestLargeAndRestart checks that -large and -restart each add a column with a figure above 0.
 func TestLargeAndRestart(t *testing.T) {
 	buildServer(t)

@@ -44,6 +44,7 @@ func TestFlags(t *testing.T) {
 		"-delay -1ms":          "from 0 to 100ms",
 		"farm -delay 2":        "from 0 to 100ms",
 		"hits -works get":      `not "get"`,
+		"shared -pages 0":      "numbers from 1 to",
 		"short -web":           "-web",
 		"more":                 `unexpected argument "more"`,
 	} {

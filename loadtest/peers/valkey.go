@@ -40,12 +40,19 @@ func newValkey(n *delaynet.Network, program, dir string) (contestant, error) {
 // awaitDisks returns nil once WAITAOF has reported that the client's writes are on two disks. The client does not
 // pipeline WAITAOF with its write: that was no faster with 64 workers, and it provokes the stall described at waitAOF.
 func (c *plain) awaitDisks() error {
-	for deadline := time.Now().Add(requestTimeout); time.Now().Before(deadline); {
+	return repeatWaitAOF(func() (bool, error) {
 		c.out = append(c.out[:0], waitAOF...)
 		if err := c.send(); err != nil {
-			return err
+			return false, err
 		}
-		if durable, err := readWaitAOF(c.in); durable || err != nil {
+		return readWaitAOF(c.in)
+	})
+}
+
+// repeatWaitAOF calls ask, which sends one WAITAOF and reads its response, until the writes are on two disks.
+func repeatWaitAOF(ask func() (durable bool, err error)) error {
+	for deadline := time.Now().Add(requestTimeout); time.Now().Before(deadline); {
+		if durable, err := ask(); durable || err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/distcache/distcache/internal/app/config"
+)
+
+// A sharedBench measures a web server that sends all its concurrent pages over one connection, as Node.js, .NET and
+// Lettuce do. The servers are those of a pagesBench.
+type sharedBench struct {
+	pagesBench
+	inFlight []int // inFlight holds the numbers of concurrent pages.
+}
+
+func sharedFlags(set *config.Set) func(*lab) {
+	b, roundTrip := sharedBench{inFlight: []int{16, 200}}, 500*time.Microsecond
+	b.proxyCounts, b.duration = []int{1}, 2*time.Second
+	numbersFlag(set, &b.inFlight, 1, maxWorkers, "pages", "numbers of pages in flight; the default is 16,200")
+	delayFlag(set, &roundTrip)
+	set.Duration(&b.duration, "duration", "measurement time per cell and round")
+	return func(l *lab) {
+		b.lab = l
+		b.delay = l.calibrateDelay(roundTrip)
+		b.table = l.newTable(fmt.Sprintf("Express's GET and EXPIRE on one connection: %v between hosts", roundTrip))
+		b.table.markdown = true
+		b.table.notes = []string{
+			"distcache: three nodes, and a dc_client on the client's host",
+			"Valkey: a master and two replicas with appendfsync always; pages share WAITAOF 1 1 after their writes",
+			"Valkey without WAITAOF: the same servers; only the master has a write on disk when it replies"}
+		b.run()
+	}
+}
+
+func (b sharedBench) run() {
+	sites := b.startSites()
+	for _, s := range sites {
+		command, pairs := fillSessions()
+		for batch := range slices.Chunk(pairs, 2*farmBatch) {
+			b.check(s.conn.pipeline(slices.Concat(command, batch)))
+		}
+	}
+	if last := sites[len(sites)-1]; last.conn.waitsForDisks {
+		hasty := &plain{protocol: redisProtocol, conn: last.conn.conn, in: last.conn.in}
+		sites = append(sites, site{last.name + " without WAITAOF", hasty})
+	}
+	alternate(b.lab, sites, func(s site) {
+		for _, pages := range b.inFlight {
+			b.measure(s, pages)
+		}
+	})
+}
+
+// measure adds one round for s, with the given number of pages in flight, to the table.
+func (b sharedBench) measure(s site, pages int) {
+	conn := share(s.conn, pages)
+	defer conn.stop()
+	b.servePages(s.name, conn, pages, b.duration/warmUpDivisor)
+	before, err := readCPU(nil, nil)
+	b.check(err)
+	began := time.Now()
+	latencies := b.servePages(s.name, conn, pages, b.duration)
+	row := fmt.Sprint(pages, " in flight")
+	b.table.add(s.name, row+": pages per second", float64(len(latencies))/time.Since(began).Seconds())
+	b.table.add(s.name, row+": median latency in ms", newSpread(latencies).median)
+	after, err := readCPU(nil, nil)
+	b.check(err)
+	b.table.addWithheld(s.name, row, after.since(before).machine.withheld())
+}
+
+// servePages keeps the given number of pages in flight for duration, and returns the latency of each page in
+// milliseconds. A failed page ends the benchmark.
+func (b sharedBench) servePages(system string, conn *sharedConn, pages int, duration time.Duration) []float64 {
+	latencies, errs := make([][]float64, pages), make([]error, pages)
+	end := time.Now().Add(duration)
+	var running sync.WaitGroup
+	for i := range pages {
+		running.Go(func() {
+			for again := true; again; {
+				began := time.Now()
+				errs[i] = sendSharedExpressPage(conn, farmKey(rand.IntN(farmSessions)))
+				latencies[i] = append(latencies[i], 1000*time.Since(began).Seconds())
+				again = errs[i] == nil && time.Now().Before(end) && b.ctx.Err() == nil
+			}
+		})
+	}
+	running.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		b.check(fmt.Errorf("%s, %d pages in flight: %w", system, pages, err))
+	}
+	return slices.Concat(latencies...)
+}
+
+// sendSharedExpressPage reads and checks the session with the given key, and then renews its TTL.
+func sendSharedExpressPage(conn *sharedConn, key string) error {
+	err := conn.do(appendCommand(nil, []byte("GET"), []byte(key)), func(r *bufio.Reader) error {
+		session, err := readBulk(r)
+		if err == nil && string(session) != farmSession {
+			return errWrongData
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	expire := appendCommand(nil, []byte("EXPIRE"), []byte(key), []byte("86400"))
+	return conn.write(expire, func(r *bufio.Reader) error { return expect(r, ":1") })
+}
