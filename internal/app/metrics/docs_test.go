@@ -1,6 +1,7 @@
 package metrics_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -161,6 +163,38 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	}
 	if queries == 0 {
 		t.Error("there are no queries")
+	}
+}
+
+// TestGuideScrapesOftenEnoughForDashboard checks that the dashboard's rates have data with the guide's Prometheus
+// settings and Grafana's defaults. A rate is empty unless its window holds two samples.
+func TestGuideScrapesOftenEnoughForDashboard(t *testing.T) {
+	// By default, Grafana assumes a scrape every 15 s, and makes $__rate_interval long enough for four samples.
+	const grafanaScrapeInterval, prometheusScrapeInterval = 15 * time.Second, time.Minute
+	guide, err := os.ReadFile(testutil.SourcePath("docs/monitoring.md"))
+	testutil.OK(t, err)
+	var example struct {
+		Jobs []struct {
+			Name     string        `yaml:"job_name"`
+			Interval time.Duration `yaml:"scrape_interval"`
+		} `yaml:"scrape_configs"`
+	}
+	testutil.OK(t, yaml.Unmarshal(regexp.MustCompile(`(?m)^    scrape_configs:\n(    .*\n)+`).Find(guide), &example))
+	if len(example.Jobs) == 0 {
+		t.Fatal("the guide has no scrape_configs")
+	}
+	for _, job := range example.Jobs {
+		if interval := cmp.Or(job.Interval, prometheusScrapeInterval); interval > grafanaScrapeInterval {
+			t.Errorf("the job %s is scraped every %v, want at most %v", job.Name, interval, grafanaScrapeInterval)
+		}
+	}
+
+	board, err := os.ReadFile(testutil.SourcePath("docs/grafana-dashboard.json"))
+	testutil.OK(t, err)
+	for _, call := range regexp.MustCompile(`\b(?:rate|increase)\([^[]*\[([^]]*)\]`).FindAllSubmatch(board, -1) {
+		if string(call[1]) != "$__rate_interval" {
+			t.Errorf("%s does not adapt to the scrape interval; use $__rate_interval", call[0])
+		}
 	}
 }
 
