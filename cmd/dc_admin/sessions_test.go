@@ -244,3 +244,22 @@ func TestSessionUsageErrors(t *testing.T) {
 		"have -raw " + strings.Repeat("x", 65): "a session ID must have 1 to 64 bytes, not 65",
 	})
 }
+
+func TestSessionCommandsPointToRecords(t *testing.T) {
+	s := withSessions(t, "alpha", "beta")
+	check := func(args string, wantCode int, wantPointer bool) {
+		t.Helper()
+		code, _, notes := runWithStatus(t, strings.Fields(args)...)
+		if code != wantCode || strings.Contains(notes, `use "dc_admin records"`) != wantPointer {
+			t.Errorf("%s: exit status %d, printed %q", args, code, notes)
+		}
+	}
+	check("list -raw -prefix login", 0, false)
+	_, err := s.Put(t.Context(), []byte("login"), wire.Record{}, wire.Condition{})
+	testutil.OK(t, err)
+	check("list -raw -prefix login", 0, true)
+	check("list -raw -prefix login -json", 0, false)
+	check("remove-session -raw login", exitNotFound, true)
+	check("list", 0, false)
+	check("remove-session -raw alpha", 0, false)
+}
