@@ -32,6 +32,7 @@ const (
 	KeyNotYet     = Static("-NOTYET a key has from 1 to 250 bytes while " + NotYetCauses + "\r\n")
 	NoFlush       = Static("-FORBIDDEN this server does not let clients delete everything; to allow FLUSHDB, " +
 		"run: dc_admin limit DB -allow-flush" + dblimit.MemoryFlushRemedy + "\r\n")
+	NoFlushAll = Static("-FORBIDDEN this server does not let clients delete everything; " + FlushAllRemedy + "\r\n")
 
 	TooLarge        = Static("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
 	OverMemoryLimit = Static("-LIMIT this command needs more memory than the server's -memory-limit allows\r\n")
