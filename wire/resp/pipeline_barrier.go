@@ -1,0 +1,22 @@
+package resp
+
+import (
+	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/script"
+)
+
+// waitsForEarlierCommands reports whether the command c may start only when the connection's earlier commands have
+// finished. Subcommands such as SCRIPT FLUSH and CONFIG SET must wait, or they could affect those commands.
+func (s *Server) waitsForEarlierCommands(c *tableRow, args [][]byte) bool {
+	switch c.Name {
+	// CLIENT CACHING affects only later commands, and precedes every read of some clients.
+	case "client|caching":
+		return false
+	// Loading a cached script changes nothing. StackExchange.Redis sends SCRIPT LOAD before every call of a script,
+	// until the first has been answered. Without the wait, 100 such calls take 2 log entries instead of 100.
+	case "script|load":
+		return s.scripts.Find(script.Sum(args[2])) == nil
+	}
+	return c.run != nil && strings.Contains(c.Name, "|")
+}
