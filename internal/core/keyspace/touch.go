@@ -68,7 +68,7 @@ func (b *batch) loadTouched(e *entry) error {
 		b.failed = err
 		return err
 	}
-	stored := entry{known: true, version: e.version}
+	stored := entry{known: true, version: e.version, leftOut: e.leftOut}
 	b.recordRead(&stored, &records[0], true)
 	if b.failed != nil || !stored.hasValue {
 		return cmp.Or(b.failed, b.memory.dropped, ErrMemoryLimit)
