@@ -64,6 +64,15 @@ func (r reply) texts() (all []string) {
 
 // do sends commands as one pipeline on a new connection, and returns the last reply and the first error.
 func (c *client) do(e Endpoint, commands ...command) (last reply, err error) {
+	replies, err := c.doAll(e, commands...)
+	if len(replies) == 0 {
+		return reply{}, err
+	}
+	return replies[len(replies)-1], err
+}
+
+// doAll is like do, but returns all replies, including the reply to the SELECT that it sends if c.db is not 0.
+func (c *client) doAll(e Endpoint, commands ...command) (replies []reply, err error) {
 	if c.Gate != nil {
 		c.Gate.Lock()
 		defer c.Gate.Unlock()
@@ -73,31 +82,36 @@ func (c *client) do(e Endpoint, commands ...command) (last reply, err error) {
 	}
 	conn, err := c.send(e, commands...)
 	if err != nil {
-		return reply{}, err
+		return nil, err
 	}
 	defer conn.Close()
 	in := bufio.NewReader(conn)
 	for _, command := range commands {
-		var broken error
-		last, broken = readReply(in, func(message string) { err = cmp.Or(err, c.classify(e, command, message)) })
+		r, broken := readReply(in, func(message string) { err = cmp.Or(err, c.classify(e, command, message)) })
 		if broken != nil {
-			return reply{}, broken
+			return nil, broken
 		}
+		replies = append(replies, r)
 	}
-	return last, err
+	return replies, err
 }
 
 // send connects to e and writes commands, without reading the replies.
 func (c *client) send(e Endpoint, commands ...command) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
-	defer cancel()
-	conn, err := e.Dial(ctx)
-	if err != nil {
-		return nil, errors.Join(errNotSent, err)
-	}
 	var out []byte
 	for _, command := range commands {
 		out = appendCommand(out, command)
+	}
+	return c.sendBytes(e.Dial, out)
+}
+
+// sendBytes opens a connection with dial, and writes out to it.
+func (c *client) sendBytes(dial func(context.Context) (net.Conn, error), out []byte) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
+	defer cancel()
+	conn, err := dial(ctx)
+	if err != nil {
+		return nil, errors.Join(errNotSent, err)
 	}
 	_ = conn.SetDeadline(time.Now().Add(c.Timeout))
 	if _, err := conn.Write(out); err != nil {

@@ -60,6 +60,7 @@ var rounds = map[string]func(*client) bool{
 	"backlog":  backlogRound,
 	"lookups":  lookupsRound,
 	"scan":     scanRound,
+	Bulk:       bulkRound,
 	"drain":    drainRound,
 	"seat":     seatRound,
 	"dbsize":   dbsizeRound,
@@ -84,6 +85,8 @@ func WithoutStarvation(names []string) []string {
 type Endpoint struct {
 	Name string
 	Dial func(context.Context) (net.Conn, error)
+	// DialMemcached, if not nil, connects to the memcached listener of the same server.
+	DialMemcached func(context.Context) (net.Conn, error)
 }
 
 // A Config describes the cluster under test and the pace of its clients.

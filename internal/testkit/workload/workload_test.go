@@ -13,11 +13,12 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )
 
-// runOn starts one Redis server per store, and runs the named workload against them for the duration d. It returns the
+// runOn starts the servers of each store, and runs the named workload against them for the duration d. It returns the
 // first failure message for each consistency rule that was violated. It stops early on a violation of the rule that the
 // parameter want names.
 func runOn(t *testing.T, name string, d time.Duration, want string, stores ...*store.Memory) map[string]string {
@@ -35,17 +36,22 @@ func runOn(t *testing.T, name string, d time.Duration, want string, stores ...*s
 			}
 		}}
 	network := testutil.NetworkOf(t)
+	serve := func(run func(net.Listener) error) (dial func(context.Context) (net.Conn, error)) {
+		l, err := network.Listen("127.0.0.1:0")
+		testutil.OK(t, err)
+		go run(l)
+		return func(ctx context.Context) (net.Conn, error) { return network.Dial(ctx, l.Addr().String()) }
+	}
 	for i, records := range stores {
 		defer records.Close()
 		s, err := resp.New(resp.Config{Store: records, AllowFlush: true})
 		testutil.OK(t, err)
-		l, err := network.Listen("127.0.0.1:0")
-		testutil.OK(t, err)
-		go s.Serve(l)
 		defer s.Close()
-		cfg.Endpoints = append(cfg.Endpoints, Endpoint{fmt.Sprint("n", i), func(ctx context.Context) (net.Conn, error) {
-			return network.Dial(ctx, l.Addr().String())
-		}})
+		m, err := memcache.New(memcache.Config{Store: records})
+		testutil.OK(t, err)
+		defer m.Close()
+		cfg.Endpoints = append(cfg.Endpoints,
+			Endpoint{Name: fmt.Sprint("n", i), Dial: serve(s.Serve), DialMemcached: serve(m.Serve)})
 	}
 	Run(ctx, cfg, name)
 	testutil.OK(t, cfg.Results.Verdicts.Err())
@@ -77,7 +83,7 @@ func TestSplitBrainFails(t *testing.T) {
 		"noop": StaleResponse, "flush": OldLevel, "append": NotSerializable, "queue": NotOnce,
 		"seat": Phantom, "dbsize": Phantom, "rename": Phantom, "pipeline": OutOfOrder, "backlog": NotOnce,
 		"messages": LostMessage, "tracking": StaleCache, "reads": StaleResponse, "handover": StaleResponse,
-		"lookups": StaleResponse, "scan": Phantom,
+		"lookups": StaleResponse, "scan": Phantom, Bulk: StaleResponse,
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			failures := runOn(t, name, 10*time.Second, rule, store.NewMemory(0), store.NewMemory(0))
