@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
@@ -26,6 +27,23 @@ const maxSegments = 3
 func (l *Log) HasManySegments() (bool, error) {
 	segments, err := filepath.Glob(filepath.Join(l.dir, "*.wal"))
 	return len(segments) > maxSegments, err
+}
+
+// HasFilesUpTo reports whether a file in the log's directory may still hold an entry up to index. raft-wal deletes a
+// segment file only when its last reader has finished, and merely logs a failure to delete it.
+func (l *Log) HasFilesUpTo(index uint64) (bool, error) {
+	l.fs.mu.Lock() // A segment that is being recycled as the spare is erased under this lock.
+	defer l.fs.mu.Unlock()
+	files, err := os.ReadDir(l.dir)
+	if err != nil {
+		return false, err
+	}
+	// Segment names begin with the first index, padded with zeros, so they sort like the indexes.
+	next := segment.FileName(types.SegmentInfo{BaseIndex: index + 1})
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool {
+		isOldSegment := segmentName.MatchString(f.Name()) && f.Name() < next
+		return isOldSegment || f.Name() == spareTemp
+	}), nil
 }
 
 // Finish ends the newest segment file of the log in dir, so that the next Open starts a new one. The ended segment can

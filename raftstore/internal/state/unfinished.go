@@ -1,0 +1,34 @@
+package state
+
+import "slices"
+
+// Unfinished identifies the large transactions (staging.go) and the restore (replace.go) that had staged items at one
+// moment. Staged items are invisible copies, so a client's deletion does not remove them.
+type Unfinished struct {
+	trees   []treeID
+	restore string // restore is the ID of the restore, or "" if there was none.
+}
+
+// Unfinished returns the large transactions and the restore that have staged items now.
+func (m *Machine) Unfinished() (u Unfinished) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, s := range m.c.spaces.keyed {
+		for number := range s.forest.staging {
+			u.trees = append(u.trees, treeID{s.at, number})
+		}
+	}
+	if m.c.staged != nil {
+		u.restore = m.c.staged.id
+	}
+	return u
+}
+
+// HasFinished reports whether everything in earlier has been committed, aborted or has expired.
+func (m *Machine) HasFinished(earlier Unfinished) bool {
+	now := m.Unfinished()
+	if earlier.restore != "" && earlier.restore == now.restore {
+		return false
+	}
+	return !slices.ContainsFunc(earlier.trees, func(id treeID) bool { return slices.Contains(now.trees, id) })
+}
