@@ -10,7 +10,8 @@
 //  3. For a moment in the write log, the test rebuilds the disk as a power cut would have left it. Everything before
 //     the last flush is there. Of the later blocks, which were only in the disk's cache, a random part is there.
 //  4. The test replays the file system's journal, and starts three nodes on the host from the files. The nodes must
-//     start, agree with each other, and hold every write that was acknowledged before the moment.
+//     start, agree with each other, and hold every write that was acknowledged before the moment. No file may hold data
+//     that a purge had erased by then.
 //
 // Two controls show that these checks can fail: in one the file system ignores fsync, and in the other it sends no
 // flushes to the disk. The test does not model a disk that tears a block of 4 KiB, or that lies about a flush.

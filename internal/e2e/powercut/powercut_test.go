@@ -43,7 +43,7 @@ const (
 
 var (
 	anySurvival     = []float64{0, 0.5, 0.5, 0.5, 1}
-	plainActivities = []string{"first-start", "writes", "compact", "restore", "snapshot", "replace"}
+	plainActivities = []string{"first-start", "writes", "compact", "restore", "snapshot", "replace", "purge"}
 
 	scenarios = []scenario{
 		{name: "bolt", raftLog: "bolt", mount: "mount -t ext4" + mountData, survival: anySurvival,
@@ -51,7 +51,7 @@ var (
 		{name: "wal", raftLog: "wal", mount: "mount -t ext4" + mountData, survival: anySurvival,
 			activities: plainActivities},
 		{name: "seal", raftLog: "bolt", sealed: true, mount: "mount -t ext4" + mountData, survival: anySurvival,
-			activities: []string{"first-start", "writes", "compact", "restore", "add-ring", "drop-ring"}},
+			activities: []string{"first-start", "writes", "compact", "restore", "add-ring", "drop-ring", "purge"}},
 		{name: "freelist", raftLog: "bolt", large: true, mount: "mount -t ext4" + mountData, survival: anySurvival,
 			activities: []string{"writes", "compact", "restore", "snapshot", "replace"}},
 		// This control loses only the guest's page cache, and the next control only the disk's cache.
@@ -166,17 +166,17 @@ func pickMoments(ops []diskOp, s span, n int, control bool, random *rand.Rand) (
 
 // A host runs three nodes on the files of a disk image.
 type host struct {
-	t      *testing.T
-	ledger *ledger
-	dir    string
-	image  string
-	nodes  procs.Cluster
-	redis  []string
+	t *testing.T
+	*recording
+	dir   string
+	image string
+	nodes procs.Cluster
+	redis []string
 }
 
 func newHost(t *testing.T, sys system, rec *recording) *host {
 	dir := testutil.ShortDir(t)
-	h := &host{t: t, ledger: rec.ledger, dir: dir, image: filepath.Join(dir, "image")}
+	h := &host{t: t, recording: rec, dir: dir, image: filepath.Join(dir, "image")}
 	config := procs.Config{Program: []string{filepath.Join(sys.bin, "dc_server")}, Dir: filepath.Join(dir, "data")}
 	var err error
 	h.redis, err = procs.FreeAddresses(len(nodes))
@@ -191,10 +191,14 @@ func newHost(t *testing.T, sys system, rec *recording) *host {
 }
 
 // check starts the nodes from h.image, which a power cut at the given moment has left. It returns an error if a node
-// stops or does not become ready, if the data contradict the ledger, or if the nodes have different data.
+// stops or does not become ready, if the data contradict the ledger, if the nodes have different data, or if purged
+// data have come back.
 func (h *host) check(moment int64) error {
 	testutil.OK(h.t, os.RemoveAll(filepath.Join(h.dir, "data")))
 	extract(h.t, h.image, h.dir)
+	if err := h.checkErased(filepath.Join(h.dir, "data"), moment); err != nil {
+		return err
+	}
 	defer h.nodes.Kill()
 	for _, n := range h.nodes {
 		testutil.OK(h.t, n.Start())

@@ -31,6 +31,7 @@ type recording struct {
 	writeLog string // writeLog is the path of QEMU's write log.
 	empty    string // empty is the path of an image of the disk before the first write.
 	spans    []span
+	purgedAt map[string]int64 // purgedAt holds the moment at which the purge of each node had succeeded.
 }
 
 // A span is the part of the write log that belongs to an activity.
@@ -143,6 +144,7 @@ var activities = map[string]func(*recorder){
 	"replace":     (*recorder).replace,
 	"add-ring":    (*recorder).addRing,
 	"drop-ring":   (*recorder).dropRing,
+	"purge":       (*recorder).purge,
 }
 
 // start starts the named nodes, and waits until they serve clients.
