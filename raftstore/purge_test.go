@@ -334,16 +334,39 @@ func TestPurgeWithAnUndeletableSegment(t *testing.T) {
 	})
 }
 
+// startWithGatedFollower starts three nodes, and returns the leader and the gate of one follower.
+func startWithGatedFollower(t *testing.T) (leader *testcluster.Node, gate *rafttest.Gate) {
+	t.Helper()
+	gates := map[string]*rafttest.Gate{}
+	c := startPurgeCluster(t, 3, func(cfg *raftstore.Config) {
+		gates[cfg.Name] = new(rafttest.Gate)
+		gates[cfg.Name].Install(cfg)
+	})
+	return c.Leader(), gates[c.Followers()[0].Config.Name]
+}
+
+// TestPurgeWaitsForASlowFollower checks that the leader keeps its log for a while for a follower that is behind.
+func TestPurgeWaitsForASlowFollower(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		leader, slow := startWithGatedFollower(t)
+		slow.Lock()
+		deleteUser(t, leader)
+		deletion := leader.Status().LastIndex
+		result := startPurge(t.Context(), leader)
+		time.Sleep(10 * time.Second) // on the fake clock
+		if first := leader.Status().LogFirst; first > deletion {
+			t.Errorf("the log begins at %d, but the follower has not applied entry %d", first, deletion)
+		}
+		slow.Unlock()
+		testutil.OK(t, <-result)
+	})
+}
+
 // TestPurgeOfAGrowingLog checks a Raft log that grows too long to rewrite while the purge waits for a slow follower.
 func TestPurgeOfAGrowingLog(t *testing.T) {
 	testutil.Large(t)
 	testutil.Bubble(t, func(t *testing.T) {
-		gates := map[string]*rafttest.Gate{}
-		c := startPurgeCluster(t, 3, func(cfg *raftstore.Config) {
-			gates[cfg.Name] = new(rafttest.Gate)
-			gates[cfg.Name].Install(cfg)
-		})
-		leader, slow := c.Leader(), gates[c.Followers()[0].Config.Name]
+		leader, slow := startWithGatedFollower(t)
 		slow.Lock()
 		defer slow.Unlock()
 		deleteUser(t, leader)
