@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -174,7 +175,11 @@ func TestReadAheadWithLittleMemory(t *testing.T) {
 func TestReadAheadFetchesLittleInVain(t *testing.T) {
 	testutil.RunBubble(t, "no value is needed", func(t *testing.T) {
 		s := newSessionSite(t, 100, mediumSessions)
-		s.client.Send("GETRANGE s098 0 2\r\nGETRANGE s099 0 2\r\n" + s.pipeline("EXISTS KEY\r\n"))
+		pipeline := "GETRANGE s098 0 2\r\nGETRANGE s099 0 2\r\n"
+		for i := range slices.Backward(s.values) { // Begin with the omitted values.
+			pipeline += "EXISTS " + sessionKey(i) + "\r\n"
+		}
+		s.client.Send(pipeline)
 		s.client.Want(oldPrefix + oldPrefix)
 		s.want(":1\r\n")
 		if copies := s.copiesRead(); copies > 0.55 {
