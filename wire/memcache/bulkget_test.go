@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -101,6 +102,20 @@ func TestGetSharesAReadWithEarlierCommands(t *testing.T) {
 	})
 }
 
+// TestRepeatedKeyIsReadOnce checks that a get does not fetch a value once for each mention of its key.
+func TestRepeatedKeyIsReadOnce(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const size = 1000
+		p := newPageCache(t, 1, size)
+		meter := fronttest.MeterReads(p.store)
+		p.client.Send("get" + strings.Repeat(" k0", 10) + "\r\n")
+		p.client.Want(strings.Repeat(p.values[0], 10) + "END\r\n")
+		if n := meter.Bytes.Load(); n != size {
+			t.Errorf("read %d bytes from the store, want %d", n, size)
+		}
+	})
+}
+
 // TestBulkGetMatchesSingleKeys checks that gets of random keys have the same responses as with one request per key.
 // The values have mixed sizes and types, so the store omits values at varying positions.
 func TestBulkGetMatchesSingleKeys(t *testing.T) {
@@ -110,14 +125,15 @@ func TestBulkGetMatchesSingleKeys(t *testing.T) {
 	for seed := range uint64(testutil.Times(3, 100)) {
 		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			remote, rng := fronttest.NewRemote(t), rand.New(rand.NewPCG(seed, 0))
-			for i, r := range records {
+			for i, r := range slices.Repeat(records, 2) {
 				part := wire.Part{Do: wire.DoStore, Key: fmt.Append(nil, i), Record: r}
 				_, err := remote.Keyspace.Commit(t.Context(), []wire.Part{part})
 				testutil.OK(t, err)
 			}
 			line := "gets 5 0 1" // The list, the empty value and the small value fit into the first response.
-			for range 12 {
-				line += fmt.Sprint(" ", rng.IntN(len(records)+1))
+			others := []int{2, 3, 4, 6, 7, 8, 9, 10, 11, 12}
+			for _, i := range rng.Perm(len(others)) {
+				line += fmt.Sprint(" ", others[i])
 			}
 			run := func(s store.Records) string {
 				c := connect(t, s)
