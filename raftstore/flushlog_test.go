@@ -88,7 +88,8 @@ func TestFlushesOfAllProtocolsAreLogged(t *testing.T) {
 		defer direct.Close()
 		testutil.OK(t, direct.Clear(t.Context()))
 		check(nc, "0")
-		_, err = direct.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte("k")}, {Do: wire.DoEmpty, DB: 5}})
+		parts := []wire.Part{{Do: wire.DoStore, Key: []byte("k")}, {Do: wire.DoEmpty, DB: 5}}
+		_, err = direct.Commit(t.Context(), parts)
 		testutil.OK(t, err)
 		check(nc, "5")
 

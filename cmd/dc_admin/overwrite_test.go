@@ -55,6 +55,7 @@ func TestKeysAreNeverReplaced(t *testing.T) {
 		"in-utf-16":     inUTF16,
 		"private":       contentOf(t, "ca/web1/key.pem"),
 		"after-a-dump":  append(bytes.Repeat([]byte("    Issuer: CN=ca\r\n"), 500), certificate...),
+		"zero-padded":   append(bytes.Clone(certificate), make([]byte, 100)...),
 		"tickets.1.KEY": make([]byte, 80),
 	} {
 		putFile(t, path, content)
