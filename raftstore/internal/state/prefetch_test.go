@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,5 +61,28 @@ func TestExpiryPrefetchesColdValues(t *testing.T) {
 	}
 	if len(steps) != 2 || requests > values/20 {
 		t.Errorf("%d values took %d requests in %d steps", len(pages), requests, len(steps))
+	}
+}
+
+// TestPrefetchRequestsLeavesFirst checks that the leaves are requested before the values to which they link. The search
+// for the values would otherwise wait for one leaf at a time.
+func TestPrefetchRequestsLeavesFirst(t *testing.T) {
+	const values = 512
+	defer boltfile.AssumeCache(1)()
+	m := newMachine(t, manualFlush)
+	for i := range values {
+		applyNext(t, m, withOutOfLine, changeOf(partOf(wire.DoStore, fmt.Sprint(i), []byte(largeValue), time.Minute)))
+	}
+	flush(t, m)
+	var keys [][keySize]byte
+	for key := range sessionsIn(t, m.db) {
+		keys = append(keys, [keySize]byte([]byte(key)))
+	}
+	pages := valuePages(t, m)
+	var requests [][2]uint64
+	defer boltfile.ObservePrefetch(func(first, last uint64) { requests = append(requests, [2]uint64{first, last}) })()
+	prefetch(m.db, m.path, keys)
+	if len(requests) < 2 || slices.Contains(pages, requests[0][0]) {
+		t.Errorf("the requests for the pages %v do not begin with a leaf", requests)
 	}
 }

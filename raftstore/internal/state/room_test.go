@@ -49,3 +49,15 @@ func TestUnflushedValuesTakeTheTail(t *testing.T) {
 	m.setDiskFull(unix.ENOSPC)
 	expect("while a flush fails", true)
 }
+
+// TestUnflushedValuesTakeRoom checks that Preallocate allows for unflushed values of any size.
+func TestUnflushedValuesTakeRoom(t *testing.T) {
+	const values = 100
+	m := newMachine(t, manualFlush)
+	before, _ := m.Preallocate(0)
+	storeRecords(t, m, 1, values, pageSize/4)
+	after, _ := m.Preallocate(0)
+	if want := int64(flushAmplification * values * pageSize / 4); before-after < want {
+		t.Errorf("the values take %d bytes of room, want at least %d", before-after, want)
+	}
+}
