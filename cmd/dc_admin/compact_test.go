@@ -99,7 +99,7 @@ func TestCompactShowsProgress(t *testing.T) {
 	var out, notes bytes.Buffer
 	c := &call{options: new(options), node: client, out: &out, stderr: &notes, terminal: true}
 	testutil.OK(t, compact(t.Context(), c))
-	const shown = "\r\x1b[Kcompacting its files: 50% of the sessions are copied"
+	const shown = "\r\x1b[Kcompacting its files: 50% of the data are copied"
 	if got := notes.String(); !strings.HasPrefix(got, shown) || strings.ReplaceAll(got, shown, "") != "\r\x1b[K" {
 		t.Errorf("on the terminal: %q", got)
 	}
@@ -121,7 +121,7 @@ func (c *compactingNode) Status() raftstore.Status {
 		close(c.half)
 	}
 	s := c.status
-	s.Doing = "compacting its files: 50% of the sessions are copied"
+	s.Doing = "compacting its files: 50% of the data are copied"
 	return s
 }
 

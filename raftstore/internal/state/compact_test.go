@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/wire"
 )
 
 // newSparseMachine returns a machine whose state file is mostly free pages, because most of its sessions have expired.
@@ -53,38 +55,32 @@ func waitForCompaction(m *Machine) {
 	}
 }
 
-// TestCompactProgress checks that CompactProgress reports the number of copied items while a compaction runs, and zeros
-// afterwards.
+// TestCompactProgress checks that CompactProgress counts bytes while a compaction runs, and returns zeros afterwards.
 func TestCompactProgress(t *testing.T) {
-	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
-	const sessions = 1000 // sessions is large enough that the compaction needs several transactions.
-	for i := range sessions {
-		applyNext(t, m, entry.Header{Stamp: 1}, addOp(fmt.Sprintf("session %d", i), 1000, strings.Repeat("x", 1000)))
+	m := newMachine(t, manualFlush)
+	const large, small = 4, 1000
+	for i := range large {
+		page := partOf(wire.DoStore, fmt.Sprint("page", i), make([]byte, copyBytes/2), time.Minute)
+		applyNext(t, m, withOutOfLine, changeOf(page))
+	}
+	for i := range small {
+		applyNext(t, m, withOutOfLine, addOp(fmt.Sprint(i), 1_000_000, "data"))
 	}
 	flush(t, m)
-	c := &compaction{m: m, path: m.path + compactSuffix, cancel: func() {}, done: make(chan struct{})}
-	is := func(least, most int) int {
-		t.Helper()
-		copied, all := m.CompactProgress()
-		if copied < least || copied > most || all > 0 && all != sessions {
-			t.Errorf("%d of %d are copied, not %d to %d", copied, all, least, most)
-		}
-		return copied
-	}
-	is(0, 0)
+	c := newCompaction(t, m)
+	c.cancel, c.done = func() {}, make(chan struct{})
 	testutil.OK(t, c.begin())
-	is(0, 0)
-	var err error
-	if c.to, err = openFile(c.path, true); err != nil {
-		t.Fatal(err)
+	var percents []int64
+	for next := []byte{}; next != nil; {
+		var err error
+		next, err = c.copyFrom(next)
+		testutil.OK(t, err)
+		copied, all := m.CompactProgress()
+		percents = append(percents, 100*copied/all)
 	}
-	defer c.to.Close()
-	next, err := c.copyFrom(nil)
-	for some := 0; next != nil && err == nil; next, err = c.copyFrom(next) {
-		some = is(some+1, sessions-1)
+	if want := []int64{49, 99, 100}; !slices.Equal(percents, want) {
+		t.Errorf("the progress is %v percent, want %v", percents, want)
 	}
-	testutil.OK(t, err)
-	is(sessions, sessions)
 	c.end()
 	if copied, all := m.CompactProgress(); copied != 0 || all != 0 {
 		t.Errorf("afterwards %d of %d are copied", copied, all)

@@ -52,3 +52,32 @@ func TestLeavesOf(t *testing.T) {
 		return nil
 	}))
 }
+
+// TestRequestedPages checks the exact pages that are requested from the kernel.
+func TestRequestedPages(t *testing.T) {
+	path, name := filepath.Join(t.TempDir(), "file"), []byte("bucket")
+	db, err := Open(path)
+	testutil.OK(t, err)
+	defer db.Close()
+	size := db.Info().PageSize
+	testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket(name)
+		if err != nil {
+			return err
+		}
+		return PutOutOfLine(b, name, make([]byte, 20*size))
+	}))
+	var got [][2]uint64
+	defer ObservePrefetch(func(first, last uint64) { got = append(got, [2]uint64{first, last}) })()
+	testutil.OK(t, View(db, func(tx *bbolt.Tx) error {
+		requestPages(tx, []uint64{15, 2, 4, 1000})
+		value, first := Get(tx.Bucket(name), name), uint64(tx.Bucket(name).Bucket(name).Root())
+		PrefetchValue(tx, value)
+		PrefetchValue(tx, value[:size])
+		PrefetchValue(tx, bytes.Clone(value))
+		if want := [][2]uint64{{2, 4}, {15, 15}, {first, first + 20}}; !slices.Equal(got, want) {
+			t.Errorf("got requests for the pages %v, want %v", got, want)
+		}
+		return nil
+	}))
+}
