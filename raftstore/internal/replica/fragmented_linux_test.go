@@ -198,6 +198,33 @@ func TestFailedCompactionWaits(t *testing.T) {
 	})
 }
 
+// TestPostponedCompactionWarns checks the warning and its advice while a backup keeps reading the state file.
+func TestPostponedCompactionWarns(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		n := startSparseNode(t, ampleSpace)
+		defer n.Stop()
+		n.grow(t, 100_000)
+		reader, writer := io.Pipe()
+		defer reader.Close()
+		go func() { writer.CloseWithError(n.Backup(t.Context(), writer)) }()
+		_, err := reader.Read(make([]byte, 1))
+		testutil.OK(t, err)
+		n.free.Store(shortOfSpace)
+		time.Sleep(10 * time.Second)
+		if n.warns() {
+			t.Fatal("a short backup causes a warning")
+		}
+		time.Sleep(15 * time.Second)
+		if trouble := n.Status().DiskTrouble; !n.warns() || !strings.Contains(trouble, "pause that work") {
+			t.Fatalf("the status says %q", trouble)
+		}
+		_, err = io.Copy(io.Discard, reader)
+		testutil.OK(t, err)
+		n.waitUntilCompacted(t)
+	})
+}
+
 // TestScatteredPagesAreNoReserve checks that a full disk refuses values that fit into none of the free pages. Deletions
 // must continue, and make the node accept writes again.
 func TestScatteredPagesAreNoReserve(t *testing.T) {
