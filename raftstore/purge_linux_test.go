@@ -9,6 +9,9 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 	"github.com/distcache/distcache/wire"
 )
@@ -19,7 +22,7 @@ func TestPurgeOnAFullDisk(t *testing.T) {
 	testutil.Large(t)
 	const copyBytes = 2 << 20 // about the size of the live data
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
-		for _, free := range []int64{0, copyBytes / 2, 3 * copyBytes} {
+		for _, free := range []int64{0, copyBytes / 2, 5 * copyBytes} {
 			t.Run(fmt.Sprint(kind, "/", free), func(t *testing.T) {
 				t.Parallel()
 				testPurgeOnAFullDisk(t, kind, copyBytes, free)
@@ -29,9 +32,10 @@ func TestPurgeOnAFullDisk(t *testing.T) {
 }
 
 func testPurgeOnAFullDisk(t *testing.T, kind raftstore.LogKind, copyBytes, free int64) {
+	const reserve = 16 << 20
 	disk := testutil.SmallDisk(t, 160<<20)
 	c := startPurgeCluster(t, 1, func(cfg *raftstore.Config) {
-		cfg.Dir, cfg.RaftLog, cfg.DiskReserve = filepath.Join(disk, "data"), kind, 16<<20
+		cfg.Dir, cfg.RaftLog, cfg.DiskReserve = filepath.Join(disk, "data"), kind, reserve
 	})
 	defer c.Stop()
 	n := c.Leader()
@@ -42,6 +46,16 @@ func testPurgeOnAFullDisk(t *testing.T, kind raftstore.LogKind, copyBytes, free 
 		testutil.OK(t, err)
 	}
 	flushStateFiles(t, c)
+	// FillDisk allocates nothing if the node takes some of the free space at the same time.
+	files := []string{datadir.StateFile}
+	if kind == raftstore.LogBolt {
+		files = append(files, raftlog.Bolt.File())
+	}
+	for _, name := range files {
+		testutil.Eventually(t, "the node has preallocated space in "+name, func() bool {
+			return boltfile.Preallocated(filepath.Join(n.Config.Dir, name)) >= boltfile.MinPreallocated(reserve/8)
+		})
+	}
 	makeRoom := testutil.FillDisk(t, disk, free)
 	deleteUser(t, n)
 
