@@ -2,7 +2,9 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,4 +92,18 @@ func TestPermitToDefragment(t *testing.T) {
 	lost := errors.New("the files are lost")
 	w.watched.lost.Store(&lost)
 	expect("on another disk", false, lost)
+}
+
+func TestFragmentationAdvice(t *testing.T) {
+	for cause, want := range map[error]string{
+		errNoRoomToCompact: "enlarge that disk",
+		state.ErrGaveWay:   "pause that work",
+		state.ErrBehind:    "run dc_admin compact, which slows writes down",
+	} {
+		var r Replica
+		r.defragmenter.trouble.Store(new(fmt.Errorf("cannot compact: %w", cause)))
+		if got := r.fragmentationWarning(); !strings.Contains(got, cause.Error()) || !strings.Contains(got, want) {
+			t.Errorf("the warning %q lacks its cause, or the advice %q", got, want)
+		}
+	}
 }
