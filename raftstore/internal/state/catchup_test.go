@@ -86,14 +86,14 @@ func TestFlushesDoNotWaitForTheBacklog(t *testing.T) {
 	for ; stored < backlog; stored++ {
 		storePage(t, m, stored, maxRecopyBytes/perBatch)
 	}
-	blocking, mostBlocking := 0, 0
+	blocking, maxBlocking := 0, 0
 	stop := boltfile.ObservePrefetch(func(first, last uint64) {
 		isValue := int(last-first+1)*pageSize >= maxRecopyBytes/perBatch
 		switch {
 		case !isValue:
 		case isLocked(&c.gate) || isLocked(&m.flushMu):
 			blocking++
-			mostBlocking = max(mostBlocking, blocking)
+			maxBlocking = max(maxBlocking, blocking)
 		case stored > 10*backlog:
 			t.Fatal("the compaction does not end")
 		default:
@@ -106,8 +106,8 @@ func TestFlushesDoNotWaitForTheBacklog(t *testing.T) {
 	testutil.OK(t, c.finish(t.Context()))
 	defer c.file.Close()
 	defer c.from.Close()
-	if mostBlocking != perBatch {
-		t.Errorf("flushes waited for %d values at once, want %d", mostBlocking, perBatch)
+	if maxBlocking != perBatch {
+		t.Errorf("flushes waited for %d values at once, want %d", maxBlocking, perBatch)
 	}
 	if m.db != c.to || !maps.Equal(sessionsIn(t, c.to), sessionsIn(t, c.from)) {
 		t.Error("the new file is not in use, or has other contents")
