@@ -24,9 +24,9 @@ func testCompactBusy(t *testing.T) {
 		t.Errorf("Compact while the old state file is being sent: got %v, want ErrBusy", err)
 	}
 	r.Close()
-	if err := wrapBusy(fmt.Errorf("compact: %w", state.ErrBehind)); !errors.Is(err, ErrBusy) ||
-		!errors.Is(err, state.ErrBehind) {
-		t.Errorf("got %v, want both ErrBusy and ErrBehind", err)
+	if err := wrapBusy(fmt.Errorf("compact: %w", state.ErrBusy)); !errors.Is(err, ErrBusy) ||
+		!errors.Is(err, state.ErrBusy) {
+		t.Errorf("got %v, want both the public and the internal ErrBusy", err)
 	}
 	other := errors.New("another")
 	if err := wrapBusy(other); err != other {
