@@ -121,7 +121,7 @@ func TestReadAheadMixesNoVersions(t *testing.T) {
 			}
 		})
 		s.client.Send(s.pipeline(readPrefix))
-		s.want(newPrefix)
+		s.client.Want(strings.Repeat(newPrefix, 100))
 	})
 }
 
