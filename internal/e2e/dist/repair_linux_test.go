@@ -66,7 +66,9 @@ func (f *deployment) checkRepair(prefix string, idle []string) {
 	node.env["DC_SERVER_CLUSTER"], node.env["DC_SERVER_ADVERTISE"] = "", node.names[0]+":7001"
 	node.env["DC_SERVER_LISTEN"] = "IP:127.0.0.1:9002"
 	f.start(node)
-	f.waitForSuccess(node, "dc_test", "-connect", "IP:127.0.0.1:9002", "-ops", "20")
+	// A benchmark always stores its sessions first. The random operations of a plain dc_test may store nothing.
+	f.waitForSuccess(node, "dc_test", "-connect", "IP:127.0.0.1:9002", "-bench", "-sessions", "1", "-mix", "get=100",
+		"-duration", "100ms")
 	for _, c := range others {
 		f.start(c)
 	}
