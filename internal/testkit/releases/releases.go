@@ -35,6 +35,7 @@ var All = []Release{
 	{"0.13.0", "08dfa28b"},
 	{"0.14.0", "b445a46f"},
 	{"0.15.0", "7069f3c2"},
+	{"0.16.0", "4a835102"},
 }
 
 // First returns the oldest release.
