@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
@@ -47,30 +46,10 @@ func (s *Server) flushDatabase(ctx context.Context, records store.Keyspace, req 
 	var kept int
 	engine := keyspace.New(records, maxFlushMemory, ratelog.New(s.log))
 	err = engine.Do(ctx, &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) (err error) {
-		kept, err = emptyExceptFunctions(tx, db)
+		kept, err = tx.EmptyExceptFunctions(db)
 		return err
 	}})
 	return flushResponse{Dropped: max(0, int(counts[db].Records)-kept)}, err
-}
-
-// emptyExceptFunctions deletes the records of database db. Like FLUSHDB, it writes back the record with the Redis
-// functions, which is stored in database 0 but serves all databases. It returns the number of records written back.
-func emptyExceptFunctions(tx *keyspace.Tx, db uint8) (kept int, err error) {
-	name := store.Name{Key: internalkey.Functions}
-	if db != name.DB {
-		return 0, tx.Empty(db)
-	}
-	functions, err := tx.Get(name)
-	if err != nil {
-		return 0, err
-	}
-	if err := tx.Empty(db); err != nil {
-		return 0, err
-	}
-	if functions == nil {
-		return 0, nil
-	}
-	return 1, tx.Put(name, functions)
 }
 
 // FlushDatabase deletes all records of database db, and returns their number.

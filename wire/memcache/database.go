@@ -1,0 +1,60 @@
+package memcache
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file serves the databases other than 0. A memcached client cannot select a database, so its listener decides.
+//
+// A store.Request cannot name a database. So outside database 0, every command is a transaction, except for a plain
+// get; see op.load.
+
+// ServeDatabase is like [Server.Serve], but the clients of l use the database db instead of database 0. Their flush_all
+// empties only that database. If the store has no such database, ServeDatabase closes l and returns an error. A
+// [store.Keyspace] has [wire.Databases] databases, and any other store has only database 0.
+func (s *Server) ServeDatabase(l net.Listener, db uint8) error {
+	if db >= wire.Databases || db != 0 && s.store.Keyspace == nil {
+		l.Close()
+		return fmt.Errorf("memcache: the store has no database %d", db)
+	}
+	return serve.ServeSessions(s.Server, l, func(c *serve.Conn) serve.Session {
+		return &handler{server: s, conn: c, db: db}
+	})
+}
+
+// isPlainGet reports whether the command only reads a record with its value.
+func (o *op) isPlainGet() bool { return !o.Writes() && !o.omitValue }
+
+// load executes a plain get without a transaction, so that it can share a read with the gets of other connections. It
+// returns false if memory is short. The caller must then use a transaction, which waits for memory.
+func (o *op) load(ctx context.Context) bool {
+	name := store.Name{DB: o.db, Key: string(o.key)}
+	if o.s.engine.Expect(&o.lease, name) != nil {
+		return false
+	}
+	r, err := o.s.engine.Load(ctx, o.client, name)
+	if err == nil && (r.Version == 0 || r.Type != wire.TypeString) {
+		r, err = wire.Record{}, wire.NotOK
+	}
+	if o.lease.Grow(2*len(r.Value)) != nil { // for the value and its encoded copy
+		o.lease.Release()
+		return false
+	}
+	o.set(outcome{Record: r, err: err})
+	return true
+}
+
+// reportMissingDatabase tells the operator that the command has failed because the cluster is too old to have the
+// client's database. The client sees only a temporary failure.
+func (o *op) reportMissingDatabase() {
+	o.s.refusalLog.WarnOf("database", "memcached command refused, because a node or proxy is too old for databases "+
+		"other than 0; finish the upgrade", "database", o.db)
+	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.NotYet, Command: o.command.String()}, 1)
+}
