@@ -127,16 +127,16 @@ const keyFlagsCost = 160
 var commandsByKeyFlags = map[string]string{
 	"RO": "exists hexists hlen hstrlen llen memory|usage object|encoding object|freq object|idletime object|refcount " +
 		"scard sismember strlen touch type watch xlen zcard",
-	"RO access": "bitcount bitfield_ro bitpos dump eval_ro evalsha_ro expiretime fcall_ro get getbit getrange hget " +
-		"hgetall hkeys hmget hrandfield hscan hvals lcs lindex lpos lrange mget pexpiretime pttl sdiff sinter " +
-		"sintercard smembers smismember sort_ro srandmember sscan substr sunion ttl xinfo|consumers xinfo|groups " +
-		"xinfo|stream xpending xrange xread xreadgroup xrevrange zcount zdiff zinter zintercard zlexcount zmscore " +
-		"zrandmember zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank " +
-		"zscan zscore zunion",
+	"RO access": "bitcount bitfield_ro bitpos dc.flags dump eval_ro evalsha_ro expiretime fcall_ro get getbit " +
+		"getrange hget hgetall hkeys hmget hrandfield hscan hvals lcs lindex lpos lrange mget pexpiretime pttl sdiff " +
+		"sinter sintercard smembers smismember sort_ro srandmember sscan substr sunion ttl xinfo|consumers " +
+		"xinfo|groups xinfo|stream xpending xrange xread xreadgroup xrevrange zcount zdiff zinter zintercard " +
+		"zlexcount zmscore zrandmember zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex " +
+		"zrevrangebyscore zrevrank zscan zscore zunion",
 	"RO access,OW update": "copy sort",
 	"RM delete":           "del unlink",
 	"OW insert":           "msetnx setnx",
-	"OW update":           "mset psetex restore restore-asking set setex",
+	"OW update":           "dc.set mset psetex restore restore-asking set setex",
 	"OW update,RO access": "bitop sdiffstore sunionstore zdiffstore zinterstore zrangestore zunionstore",
 	"RW access":           "pfcount",
 	"RW insert": "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create " +

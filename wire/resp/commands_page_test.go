@@ -75,14 +75,25 @@ distcache supports the %d Redis commands and subcommands below, over RESP2 and R
 Any command or subcommand that is not on this page gets an "unknown command" or "unknown subcommand" error. If Redis 7.0
 has the command, the error code is UNSUPPORTED. This includes the geospatial commands.
 
-%s## Recognized but refused
+%s%s
+## Recognized but refused
 
 The server knows these commands, but always replies with an error.
 
 | Command | Reason |
 |---|---|
-%s`, updateCommandLine, total, redisversion.Default, &sections, &refused)
+%s`, updateCommandLine, total, redisversion.Default, &sections, clientFlagsSection, &refused)
 }
+
+// clientFlagsSection describes the commands that no version of Redis documents.
+const clientFlagsSection = "## memcached's client flags\n\n" +
+	"memcached libraries store a value's type and compression in 32 bits beside the value. `DUMP` and `RESTORE` do " +
+	"not carry\nthese client flags, and `SET` clears them. `dc_admin redis copy` keeps them with two commands that " +
+	"only distcache has:\n\n" +
+	"| Command | Effect | Needs the same rights as |\n|---|---|---|\n" +
+	"| `DC.FLAGS key` | Returns the flags of a string, 0 for any other type, and null for a missing key. | `GET` |\n" +
+	"| `DC.SET key ttl value flags` | Replaces the key with a string that has these flags. `ttl` is in milliseconds, " +
+	"and 0 means no expiry. The keyspace notification is `restore`. | `RESTORE` |\n"
 
 // withSubcommands returns the commands and their subcommands, sorted by name. It omits commands such as CONFIG that
 // cannot be called without a subcommand.

@@ -38,7 +38,7 @@ var (
 		XREAD BLOCK 1 STREAMS x 0; XREVRANGE x + -; DBSIZE; DUMP s; EXISTS s; EXPIRETIME s; KEYS s; OBJECT ENCODING s
 		OBJECT IDLETIME s; OBJECT REFCOUNT s; PEXPIRETIME s; PTTL s; RANDOMKEY; SCAN 0 MATCH s COUNT 1000; TOUCH s
 		TTL s; TYPE s; MEMORY USAGE s; SORT_RO l BY w* GET s*; WATCH s; EVAL_RO ` + getScript + ` 0
-		EVALSHA_RO ` + getSHA + ` 0; FCALL_RO get 0`)
+		EVALSHA_RO ` + getSHA + ` 0; FCALL_RO get 0; DC.FLAGS s`)
 	// writeCommands need write access to the selected database.
 	writeCommands = examples(`APPEND s 1; DECR s; DECRBY s 2; GETDEL s; GETEX s EX 100000; GETSET s 1; INCR s
 		INCRBY s 2; INCRBYFLOAT s 1.5; MSET s 1 n 2; MSETNX n 1; PSETEX s 100000000 1; SET s 1; SETEX s 100000 1
@@ -55,7 +55,7 @@ var (
 		XREADGROUP GROUP g c BLOCK 1 STREAMS x >; XSETID x 5-5; XTRIM x MAXLEN 0; COPY s n; DEL s; EXPIRE s 100000
 		EXPIREAT s 99999999999; FLUSHDB; MOVE s 4; PERSIST e; PEXPIRE s 100000000; PEXPIREAT s 99999999999999
 		RENAME s n; RENAMENX s n; RESTORE n 0 $dump; RESTORE-ASKING n 0 $dump; UNLINK s; SORT l STORE n
-		EVAL ` + setScript + ` 0; EVALSHA ` + setSHA + ` 0; FCALL set 0`)
+		EVAL ` + setScript + ` 0; EVALSHA ` + setSHA + ` 0; FCALL set 0; DC.SET n 0 1 5`)
 	// channelCommands need access to the channel. $ stands for the start of its name.
 	channelCommands = examples(`PUBLISH $a m; SPUBLISH $a m; SUBSCRIBE $a; PSUBSCRIBE $*; SSUBSCRIBE $a`)
 	// unrestrictedCommands change data of all applications. A restricted client may never send them.

@@ -65,6 +65,8 @@ rename,renamenx,copy STRING OWN
 move STRING 1
 dump STREAM
 restore,restore-asking OWN 0 DUMP:SET
+dc.flags STRING
+dc.set OWN 100000 BIG 4294967295
 restore OWN 0 DUMP:ZSET
 restore OWN 0 DUMP:STREAM
 expire,pexpire,expireat,pexpireat STRING 9000000000000

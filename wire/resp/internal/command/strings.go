@@ -24,6 +24,7 @@ func stringCommands() []*Spec {
 		{Name: "lcs", Arity: -3, Keys: TwoKeys, Do: (*Call).lcs},
 		{Name: "getrange", Arity: 4, Keys: OneKey, Request: (*Call).load, Do: (*Call).getRange},
 		{Name: "substr", Arity: 4, Keys: OneKey, Request: (*Call).load, Do: (*Call).getRange},
+		{Name: "dc.flags", Arity: 2, Keys: OneKey, MetaOnly: true, Do: (*Call).getClientFlags},
 
 		{Name: "set", Arity: -3, Keys: OneKey, Writes: true, Blind: isBlindWrite, Request: (*Call).plainSet,
 			Stored: (*Call).replyStored, Do: (*Call).set},
