@@ -54,8 +54,8 @@ var subcommandFlags = map[string]struct{ used, ignored string }{
 	"redis compare a b":  {redisCompareFlags, "force"},
 }
 
-const redisCompareFlags = "db with-data source-user source-password-file target-password-file source-certs " +
-	"target-certs shard"
+const redisCompareFlags = "db target-db with-data source-user source-password-file target-password-file " +
+	"source-certs target-certs shard"
 
 // flagOutcome parses line, which has the named flag, and returns "used", "ignored" or "refused".
 func flagOutcome(t *testing.T, line, name string) string {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/app/rediscopy"
+	"github.com/distcache/distcache/wire"
 )
 
 const (
@@ -22,6 +24,7 @@ const (
 
 type redisOptions struct {
 	databases          []int // nil means all databases, and the function libraries
+	targetDatabase     *int  // nil means that the databases keep their numbers
 	sourceUser         string
 	sourcePasswordFile string
 	targetPasswordFile string
@@ -31,7 +34,18 @@ type redisOptions struct {
 }
 
 func redisFlags(set *config.Set, o *options) {
-	addDatabaseList(set, &o.databases, "db", "copy or compare only these databases (default: all)")
+	set.List("db", "N,…", "a comma-separated list of database numbers",
+		"copy or compare only these databases (default: all)", func(word string) error {
+			db, err := parseRedisDatabase(word)
+			o.databases = append(o.databases, db)
+			return err
+		})
+	set.Func("target-db", "N", "a database number", "", "the number that the one database in -db has in TARGET",
+		func(text string) error {
+			db, err := parseRedisDatabase(text)
+			o.targetDatabase = &db
+			return err
+		})
 	set.Bool(&o.withData, "with-data", "show the keys that have failed, which may be secret")
 	set.String(&o.sourceUser, "source-user", "NAME", "the name of a Redis user", "the user to log in to SOURCE as")
 	set.String(&o.sourcePasswordFile, "source-password-file", "FILE", "the path of a file",
@@ -49,6 +63,15 @@ func redisFlags(set *config.Set, o *options) {
 	set.Bool(&o.force, "force", "copy into a target that has keys")
 }
 
+// parseRedisDatabase parses the number of a database of Redis, which may have more databases than distcache.
+func parseRedisDatabase(text string) (int, error) {
+	db, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return 0, config.ErrInvalidValue
+	}
+	return int(db), nil
+}
+
 func redisCommand() *command {
 	return &command{
 		name:        "redis",
@@ -63,7 +86,11 @@ both sides, and fails unless they are equal. TARGET must be empty, unless -force
 "compare" only compares. With -db, both cover only the listed databases, and no function libraries.
 Keys may be secret, so only -with-data shows which keys have failed.
 
+"-db 20 -target-db 3" gives one database another number. Values keep memcached's client flags. If
+TARGET cannot store the flags, such values are skipped, and the command fails.
+
 Both refuse a Redis that could evict keys when it is read, or that has only a part of the keys.
+"copy" also refuses two addresses of one cluster.
 
 A TLS: address uses -certs, unless -source-certs or -target-certs is given. Without -source-certs, the
 system's CAs are trusted for SOURCE too.`,
@@ -85,6 +112,9 @@ func runRedis(ctx context.Context, c *call) error {
 	if c.sourceUser != "" && c.sourcePasswordFile == "" {
 		return config.Usagef("-source-user needs -source-password-file")
 	}
+	if err := c.checkRedisDatabases(); err != nil {
+		return err
+	}
 	defer c.activity.pause()() // The usual notices are about the admin address, which this command does not use.
 	ctx, disconnect := context.WithCancel(ctx)
 	defer disconnect()
@@ -101,6 +131,17 @@ func runRedis(ctx context.Context, c *call) error {
 		return ctx.Err()
 	}
 	return err
+}
+
+// checkRedisDatabases returns a usage error if -db and -target-db do not fit together.
+func (c *call) checkRedisDatabases() error {
+	switch {
+	case c.targetDatabase != nil && len(c.databases) != 1:
+		return config.Usagef("-target-db needs -db with exactly one number")
+	case c.targetDatabase == nil && len(c.databases) > 0 && slices.Max(c.databases) >= wire.Databases:
+		return config.Usagef("-db takes numbers from 0 to 15, unless -target-db gives one database another number")
+	}
+	return nil
 }
 
 // newRedisJob connects to the source and the target. The connections are closed when ctx is done.
@@ -134,7 +175,8 @@ func (c *call) newRedisJob(ctx context.Context) (*rediscopy.Job, error) {
 	if err := logInToRedis(target, "target", "", c.targetPasswordFile); err != nil {
 		return nil, err
 	}
-	job := &rediscopy.Job{Source: source, Target: target, Databases: c.databases, Shard: c.shard}
+	job := &rediscopy.Job{Source: source, Target: target, Databases: c.databases, TargetDatabase: c.targetDatabase,
+		Shard: c.shard}
 	job.Warn = func(message string) { fmt.Fprintf(c.stderr, "warning: %s\n", message) }
 	return job, nil
 }
@@ -147,7 +189,8 @@ func (c *call) copyRedis(job *rediscopy.Job) error {
 		err := job.CheckEmpty()
 		if errors.Is(err, rediscopy.ErrNotEmpty) {
 			return config.Hint(err, "Check the order of the addresses. To repeat a copy, follow from-redis.md. -force "+
-				"replaces keys of the same name and deletes none, so it can undo a logout on either side.")
+				"replaces keys of the same name and deletes none, so it can undo a logout on either side. "+
+				"-target-db copies into another database.")
 		}
 		if err != nil {
 			return redisFailure("nothing was copied", err)
@@ -155,6 +198,9 @@ func (c *call) copyRedis(job *rediscopy.Job) error {
 	}
 	job.Progress = c.redisProgress("copying")
 	report, err := job.Copy()
+	if errors.Is(err, rediscopy.ErrSameCluster) {
+		return redisFailure("nothing was copied", err)
+	}
 	if err != nil {
 		return redisFailure("the copy is incomplete", err)
 	}
@@ -203,6 +249,8 @@ type redisResult struct {
 	OK       bool           `json:"ok"`
 	Keys     int            `json:"keys"`
 	Problems []redisProblem `json:"problems,omitempty"`
+	// FlagsUnchecked is set if memcached's client flags could not be compared.
+	FlagsUnchecked bool `json:"flags_unchecked,omitempty"`
 }
 
 type redisProblem struct {
@@ -214,7 +262,7 @@ type redisProblem struct {
 
 // printRedisReport prints report. If the report has problems, it returns an error with the text failure.
 func (c *call) printRedisReport(report rediscopy.Report, failure string) error {
-	result := redisResult{OK: len(report.Problems) == 0, Keys: report.Keys}
+	result := redisResult{OK: len(report.Problems) == 0, Keys: report.Keys, FlagsUnchecked: report.FlagsUnchecked}
 	for _, p := range report.Problems {
 		problem := redisProblem{Place: p.Place, Reason: sanitize(p.Reason), Count: p.Count}
 		if c.withData {
@@ -235,12 +283,8 @@ func (c *call) printRedisResult(result redisResult) error {
 	if c.json {
 		return c.printJSON(result)
 	}
-	if result.OK && c.shard {
-		return c.printSuccess("This shard's keys are equal on both sides. Keys compared: %d. "+
-			"Other shards were not checked.", result.Keys)
-	}
 	if result.OK {
-		return c.printSuccess("The source and the target are equal. Keys compared: %d.", result.Keys)
+		return c.printSuccess("%s", c.describeEquality(result))
 	}
 	var text strings.Builder
 	for _, p := range result.Problems {
@@ -251,4 +295,18 @@ func (c *call) printRedisResult(result redisResult) error {
 	}
 	_, err := fmt.Fprint(c.out, text.String())
 	return err
+}
+
+// describeEquality says what a comparison without problems has checked, and what it has not.
+func (c *call) describeEquality(result redisResult) string {
+	verdict, unchecked := "The source and the target are equal.", ""
+	if result.FlagsUnchecked {
+		verdict = "The keys, values and TTLs are equal on both sides."
+		unchecked = " memcached's client flags were not checked."
+	}
+	if c.shard {
+		verdict = "This shard's keys are equal on both sides."
+		unchecked += " Other shards were not checked."
+	}
+	return fmt.Sprintf("%s Keys compared: %d.%s", verdict, result.Keys, unchecked)
 }

@@ -19,11 +19,23 @@ import (
 func serveRedis(t *testing.T, maxKeys int, password string) string {
 	records := store.NewMemory(maxKeys)
 	t.Cleanup(func() { records.Close() })
-	server, err := resp.New(resp.Config{Store: records, Password: password})
+	return serveRedisWith(t, resp.Config{Store: records, Password: password})
+}
+
+// serveRedisWith is like serveRedis, for any configuration.
+func serveRedisWith(t *testing.T, cfg resp.Config) string {
+	server, err := resp.New(cfg)
 	testutil.OK(t, err)
 	listener := testutil.Listen(t, "tcp")
 	testutil.Serve(t, listener, server)
 	return listener.Addr().String()
+}
+
+// sendRedis executes one command on the server with the address at.
+func sendRedis(t *testing.T, at, line string) {
+	t.Helper()
+	_, err := workload.NewConn(testutil.Dial(t, "tcp", at), testutil.Timeout).Do(strings.Fields(line)...)
+	testutil.OK(t, err)
 }
 
 // serveLogins starts a server with 30 keys in database 0, and returns its address.
@@ -77,8 +89,57 @@ func TestRedisCopyFailsIfTargetEvicts(t *testing.T) {
 	mustRun(t, "redis", "compare", source, target, "-db", "1,2")
 }
 
+func TestRedisCopyToAnotherDatabase(t *testing.T) {
+	t.Parallel()
+	source := serveLogins(t)
+	target := serveLogins(t)
+	mustRun(t, "redis", "copy", source, target, "-db", "0", "-target-db", "3")
+	expectRedisFailure(t, "already has keys in database 3", "copy", source, target, "-db", "0", "-target-db", "3")
+	expectRedisFailure(t, "database 0 (4 in the target): 30 failed", "compare", source, target, "-db", "0",
+		"-target-db", "4")
+	expectRedisFailure(t, "nothing was copied: database 20: the source refused SELECT", "copy", source, target,
+		"-db", "20", "-target-db", "4")
+	expectRedisFailure(t, "nothing was copied: database 16: the target refused SELECT", "copy", source, target,
+		"-db", "0", "-target-db", "16")
+}
+
+func TestRedisCopyRefusesOneCluster(t *testing.T) {
+	records := store.NewMemory(0)
+	t.Cleanup(func() { records.Close() })
+	source := serveRedisWith(t, resp.Config{Store: records})
+	target := serveRedisWith(t, resp.Config{Store: records})
+	sendRedis(t, source, "SET login x")
+	expectRedisFailure(t, "nothing was copied: the source and the target are the same cluster", "copy", source, target,
+		"-db", "0", "-target-db", "1")
+}
+
+func TestRedisCompareSaysThatFlagsAreUnchecked(t *testing.T) {
+	records := store.NewMemory(0)
+	t.Cleanup(func() { records.Close() })
+	source := serveRedisWith(t, resp.Config{Store: records, AllowFlush: true})
+	sendRedis(t, source, "ACL SETUSER copier on >sesame ~* +@all -dc.flags")
+	password := filepath.Join(t.TempDir(), "password")
+	testutil.OK(t, os.WriteFile(password, []byte("sesame\n"), 0o600))
+	args := []string{"redis", "compare", source, serveRedis(t, 1, ""), "-source-user", "copier",
+		"-source-password-file", password}
+	code, out, notes := runWithStatus(t, args...)
+	want := "The keys, values and TTLs are equal on both sides. Keys compared: 0. " +
+		"memcached's client flags were not checked.\n"
+	if code != 0 || out != want || !strings.Contains(notes, "may not send DC.FLAGS") {
+		t.Errorf("got the exit status %d, the output %q and the warnings %q", code, out, notes)
+	}
+	if _, out, _ = runWithStatus(t, append(args, "-json")...); !strings.Contains(out, `"flags_unchecked": true`) {
+		t.Errorf("the JSON output is %s", out)
+	}
+}
+
 func TestRedisUsage(t *testing.T) {
 	at := serveRedis(t, 1, "")
+	expectRedisFailure(t, "exactly one number", "copy", "-target-db", "1", at, at)
+	expectRedisFailure(t, "exactly one number", "copy", "-db", "0,1", "-target-db", "1", at, at)
+	expectRedisFailure(t, "a database number", "copy", "-db", "0", "-target-db", "1,2", at, at)
+	expectRedisFailure(t, "database numbers", "copy", "-db", "-1", at, at)
+	expectRedisFailure(t, "unless -target-db", "copy", "-db", "16,0", at, at)
 	expectRedisFailure(t, `takes "copy" or "compare"`)
 	expectRedisFailure(t, `takes "copy" or "compare"`, "copy", at)
 	expectRedisFailure(t, "the same address", "compare", at, at)

@@ -41,10 +41,19 @@ func (j *Job) Check() error {
 	if err := j.checkReplication(source); err != nil {
 		return err
 	}
+	if err := j.checkDatabases(); err != nil {
+		return err
+	}
 	if err := j.checkMemory(j.Source, source); err != nil {
 		return err
 	}
 	if err := j.checkMemory(j.Target, target); err != nil {
+		return err
+	}
+	if err := j.checkClientFlags(j.Source, source); err != nil {
+		return err
+	}
+	if err := j.checkClientFlags(j.Target, target); err != nil {
 		return err
 	}
 	j.sourceAtStart = source
@@ -110,14 +119,13 @@ func (j *Job) checkReplication(source info) error {
 
 func isStaleReplica(state info) bool { return state.isReplica() && state["master_link_status"] != "up" }
 
-// checkSeparate returns an error if a write to the target could change the source. A master and its replicas have the
-// same replication ID.
-func (j *Job) checkSeparate() error {
-	id := j.sourceAtStart["master_replid"]
-	if id != "" && id == j.targetAtStart["master_replid"] {
-		return errors.New("the source and the target are the same server, or one is a replica of the other")
+// checkDatabases returns an error if a server lacks its database of a job with a TargetDatabase. A mistyped number
+// would otherwise give a successful copy of no keys.
+func (j *Job) checkDatabases() error {
+	if j.TargetDatabase == nil {
+		return nil
 	}
-	return nil
+	return j.selectOnBoth(j.Databases[0])
 }
 
 // recheckSource returns an error if the source has lost keys or its master since Check. A comparison cannot notice a

@@ -98,12 +98,6 @@ func TestReplicaWithoutMasterIsRefused(t *testing.T) {
 	}
 }
 
-func TestCopyOntoItselfIsRefused(t *testing.T) {
-	server := startRedis(t)
-	job := Job{Source: server, Target: server}
-	expectError(t, "the same server", job.Copy)
-}
-
 func TestForbiddenDatabaseIsNamed(t *testing.T) {
 	job := Job{Source: startDistcache(t), Target: startRedis(t)}
 	execute(t, job.Target, "ACL SETUSER default -dbsize")

@@ -16,6 +16,7 @@ func TestCompareFindsEachDifference(t *testing.T) {
 		"EXPIRE login 6000":                        {errOtherTTL},
 		"EXPIRE text 4000":                         {errOtherTTL},
 		"SET text b":                               {errOtherValue},
+		"DC.SET text 0 a 1":                        {errOtherFlags},
 		"DEL text; SADD text a":                    {errOtherValue},
 		"LMOVE list list LEFT RIGHT":               {errOtherValue},
 		"SREM set a":                               {errOtherValue},

@@ -60,6 +60,9 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
+// errCommandForbidden means that a Redis user may not send a command, whatever its keys are.
+const errCommandForbidden = refusal("NOPERM: the user may not send a necessary command")
+
 // isRefusal reports whether err is a refusal that starts with prefix.
 func isRefusal(err error, prefix string) bool {
 	r, ok := errors.AsType[refusal](err)
@@ -79,6 +82,8 @@ type Conn struct {
 	mayEvict      bool // whether the server would evict keys to make room for replies
 	hidesMemory   bool // whether the server does not tell its memory limit
 	isClusterNode bool // whether the server is known to be a part of a Redis Cluster
+	allowsMulti   bool // whether the server shows client flags, and lets them be read in a transaction
+	flags         flagSupport
 }
 
 // NewConn returns a Conn that uses nc, and waits at most timeout for each reply. Its errors start with name. To
@@ -241,6 +246,9 @@ func errorReply(message string) (reply, error) {
 	case "UNAVAILABLE", "INDOUBT", "LOADING":
 		return reply{}, errors.New(message)
 	case "NOPERM", "NOGROUP":
+		if strings.Contains(message, " has no permissions to run the '") {
+			return reply{err: errCommandForbidden}, nil
+		}
 		message = code // Redis names the key in these messages.
 	case "MOVED", "ASK":
 		message = code + ": another node of the Redis Cluster serves the key" // The rest differs for each hash slot.

@@ -132,3 +132,25 @@ func TestCopyFailsForDatabaseThatTargetLacks(t *testing.T) {
 		t.Errorf("got %v, want an error about database 17", err)
 	}
 }
+
+func TestCopyChangesTheDatabaseNumber(t *testing.T) {
+	original := startRedis(t)
+	execute(t, original, "SET other x; SELECT 17; SET login alice EX 5000")
+	fill(t, original, 5, 10)
+	ours := startDistcache(t)
+	execute(t, ours, "SET login bob")
+	final := startRedis(t)
+	execute(t, final, "SET other x")
+	there := Job{Source: original, Target: ours, Databases: []int{17}, TargetDatabase: new(3)}
+	back := Job{Source: ours, Target: final, Databases: []int{3}, TargetDatabase: new(17)}
+	for _, job := range []*Job{&there, &back} {
+		testutil.OK(t, job.CheckEmpty())
+		expectProblems(t, job.Copy)
+		expectProblems(t, job.Compare)
+	}
+	expectSameReply(t, original, final, "DEBUG DIGEST")
+	expectReply(t, ours, "SELECT 0; MGET login", "[bob]")
+
+	execute(t, ours, "SELECT 3; RENAME login extra")
+	expectProblems(t, there.Compare, errMissing, errOnlyInTarget)
+}

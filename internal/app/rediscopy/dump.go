@@ -22,7 +22,8 @@ type dump struct {
 	uncertainty time.Duration
 	// payload is the reply to DUMP. It is empty if distcache has refused to dump a large collection.
 	payload string
-	err     error // a refusal, if the key could not be read
+	flags   string // memcached's client flags in decimal, or "" if the key has none or the server does not show them
+	err     error  // a refusal, if the key could not be read
 }
 
 // dumps reads the given keys, in as few round trips as the server's free memory allows.
@@ -57,16 +58,24 @@ func (c *Conn) dumpAtOnce(keys []reply) ([]dump, error) {
 	}
 	// The TTLs come first, because large dumps would delay them.
 	for _, key := range keys {
-		commands = append(commands, command{"DUMP", key.text})
+		commands = append(commands, c.valueCommands(key.text)...)
 	}
 	now := time.Now()
 	replies, err := c.pipeline(commands)
 	if err != nil {
 		return nil, err
 	}
+	ttls, values := replies[:len(keys)], replies[len(keys):]
+	repliesPerValue := len(values) / len(keys)
 	dumps := make([]dump, len(keys))
 	for i, key := range keys {
-		dumps[i] = newDump(key.text, replies[i], replies[len(keys)+i], now)
+		payload, flags, err := c.parseValue(values[i*repliesPerValue:][:repliesPerValue])
+		if err != nil {
+			dumps[i] = dump{key: key.text, err: err}
+			continue
+		}
+		dumps[i] = newDump(key.text, ttls[i], payload, now)
+		dumps[i].flags = flags
 	}
 	return dumps, nil
 }

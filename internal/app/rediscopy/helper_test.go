@@ -14,10 +14,18 @@ import (
 )
 
 // startDistcache connects to a new in-memory distcache.
-func startDistcache(t *testing.T) *Conn {
+func startDistcache(t *testing.T) *Conn { return serveStore(t, newStore(t)) }
+
+func newStore(t *testing.T) *store.Memory {
 	records := store.NewMemory(100_000)
 	t.Cleanup(func() { records.Close() })
-	server, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
+	return records
+}
+
+// serveStore connects to a new server for records. Several such servers behave like the proxies of one cluster.
+func serveStore(t *testing.T, records *store.Memory) *Conn {
+	limits := resp.Limits{RequestTimeout: testutil.Timeout}
+	server, err := resp.New(resp.Config{Store: records, AllowFlush: true, Limits: limits})
 	testutil.OK(t, err)
 	listener := testutil.Listen(t, "tcp")
 	testutil.Serve(t, listener, server)
@@ -95,6 +103,28 @@ func expectProblems(t *testing.T, operation func() (Report, error), reasons ...r
 			t.Errorf("the problem is %q, want %q", problem.Reason, reasons[i])
 		}
 	}
+}
+
+// recordWarnings returns a builder that receives the warnings of job, one per line.
+func recordWarnings(job *Job) *strings.Builder {
+	warnings := new(strings.Builder)
+	job.Warn = func(message string) { warnings.WriteString(message + "\n") }
+	return warnings
+}
+
+// expectWarning checks that there is one warning, which contains want. If want is empty, there must be none.
+func expectWarning(t *testing.T, warnings *strings.Builder, want string) {
+	t.Helper()
+	got := warnings.String()
+	if strings.Count(got, "\n") != min(len(want), 1) || !strings.Contains(got, want) {
+		t.Errorf("the warnings are %q, want %q", got, want)
+	}
+}
+
+// logInWith makes c use a new Redis user with the given ACL rules.
+func logInWith(t *testing.T, c *Conn, rules string) {
+	t.Helper()
+	execute(t, c, "ACL SETUSER copier on >secret "+rules+"; AUTH copier secret")
 }
 
 // library is the source code of a function library.

@@ -16,6 +16,9 @@ type Job struct {
 	Source, Target *Conn
 	// Databases lists the databases to work on. If it is nil, the job covers all databases and the function libraries.
 	Databases []int
+	// TargetDatabase, if set, is the number that the job's database has in the target. Databases must then list
+	// exactly one database.
+	TargetDatabase *int
 	// Shard says that the source is one master of a Redis Cluster, and limits the job to the keys of that master.
 	Shard bool
 	// Warn, if set, is called for each check that a server does not allow.
@@ -26,14 +29,30 @@ type Job struct {
 	sourceAtStart, targetAtStart info // nil until Check has succeeded
 }
 
-// usedDatabases returns those of the job's databases that have keys on the server c.
+// databaseOn returns the number that the source's database db has on the server c.
+func (j *Job) databaseOn(c *Conn, db int) int {
+	if c == j.Target && j.TargetDatabase != nil {
+		return *j.TargetDatabase
+	}
+	return db
+}
+
+// placeOf returns the Place of problems with the source's database db.
+func (j *Job) placeOf(db int) string {
+	if other := j.databaseOn(j.Target, db); other != db {
+		return fmt.Sprintf("database %d (%d in the target)", db, other)
+	}
+	return fmt.Sprintf("database %d", db)
+}
+
+// usedDatabases returns those of the job's databases that have keys on the server c, by their numbers in the source.
 func (j *Job) usedDatabases(c *Conn) ([]int, error) {
 	var used []int
 	for db := range maxDatabases {
 		if j.Databases != nil && !slices.Contains(j.Databases, db) {
 			continue
 		}
-		err := c.selectDatabase(db)
+		err := c.selectDatabase(j.databaseOn(c, db))
 		hasOneDatabase := c.isClusterNode && isRefusal(err, "ERR SELECT is not allowed in cluster mode")
 		if hasOneDatabase || isRefusal(err, "ERR DB index is out of range") {
 			break
@@ -43,7 +62,7 @@ func (j *Job) usedDatabases(c *Conn) ([]int, error) {
 		}
 		size, err := c.do("DBSIZE")
 		if isRefusal(err, "NOPERM") {
-			return nil, config.Hint(fmt.Errorf("database %d: %w", db, err),
+			return nil, config.Hint(fmt.Errorf("database %d: %w", j.databaseOn(c, db), err),
 				"If access rules limit this client to some databases, list only those with -db.")
 		}
 		if err != nil {
@@ -63,6 +82,14 @@ func (c *Conn) selectDatabase(db int) error {
 	return nil
 }
 
+// selectOnBoth selects the database db of the source, and its counterpart in the target.
+func (j *Job) selectOnBoth(db int) error {
+	if err := j.Source.selectDatabase(db); err != nil {
+		return err
+	}
+	return j.Target.selectDatabase(j.databaseOn(j.Target, db))
+}
+
 // forEachBatch passes all keys of the server c to visit, in batches. During each call, both servers have selected the
 // database of the keys, and place names that database.
 func (j *Job) forEachBatch(c *Conn, report *Report, visit func(place string, keys []reply) error) error {
@@ -71,13 +98,11 @@ func (j *Job) forEachBatch(c *Conn, report *Report, visit func(place string, key
 		return err
 	}
 	for _, db := range databases {
-		for _, server := range []*Conn{j.Source, j.Target} {
-			if err := server.selectDatabase(db); err != nil {
-				return err
-			}
+		if err := j.selectOnBoth(db); err != nil {
+			return err
 		}
 		err := c.scan(command{"SCAN"}, func(keys []reply) error {
-			err := visit(fmt.Sprintf("database %d", db), keys)
+			err := visit(j.placeOf(db), keys)
 			if j.Progress != nil {
 				j.Progress(report.Keys)
 			}

@@ -74,11 +74,10 @@ func TestValuesOfUnknownSizeAreNotRead(t *testing.T) {
 func TestSourceThatRefusesInfoIsCopiedWithWarnings(t *testing.T) {
 	job := Job{Source: startEvictingRedis(t, 40, 80_000, 1<<20), Target: startDistcache(t)}
 	execute(t, job.Source, "ACL SETUSER default -info")
-	var warnings string
-	job.Warn = func(message string) { warnings += message + "\n" }
+	warnings := recordWarnings(&job)
 	expectHarmlessCopy(t, job)
 	for _, want := range []string{"evict keys", "outdated replica"} {
-		if strings.Count(warnings, want) != 1 {
+		if strings.Count(warnings.String(), want) != 1 {
 			t.Errorf("want one warning with %q, got:\n%s", want, warnings)
 		}
 	}

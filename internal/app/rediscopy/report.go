@@ -15,6 +15,8 @@ const (
 type Report struct {
 	Keys     int // the number of keys that were read from the source
 	Problems []Problem
+	// FlagsUnchecked is set by Compare if a server may have memcached's client flags, but does not show them.
+	FlagsUnchecked bool
 }
 
 // A Problem describes the keys of one database, or the function libraries, that have failed for the same reason.

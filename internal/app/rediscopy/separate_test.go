@@ -1,0 +1,48 @@
+package rediscopy
+
+import "testing"
+
+func TestCopyOntoItselfIsRefused(t *testing.T) {
+	server := startRedis(t)
+	job := Job{Source: server, Target: server}
+	expectError(t, "the same server", job.Copy)
+}
+
+func TestCopyWithinOneClusterIsRefused(t *testing.T) {
+	for name, job := range map[string]Job{
+		"all databases":    {},
+		"the same number":  {Databases: []int{2}},
+		"a changed number": {Databases: []int{2}, TargetDatabase: new(3)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			records := newStore(t)
+			job.Source = serveStore(t, records)
+			job.Target = serveStore(t, records)
+			execute(t, job.Source, "SELECT 2; SET login x")
+			expectError(t, "the same cluster", job.Copy)
+			expectReply(t, job.Source, "SELECT 2; KEYS *", "[login]")
+			expectReply(t, job.Source, "SELECT 3; DBSIZE", "0")
+		})
+	}
+}
+
+func TestUsersWhoCannotUseTheMarkerCopyWithAWarning(t *testing.T) {
+	for name, test := range map[string]struct{ source, target, warning string }{
+		"unrestricted":       {"~* +@all", "~* +@all", ""},
+		"source's keys":      {"~login +@all", "~* +@all", "the source may not read all of database 0"},
+		"target's keys":      {"~* +@all", "~login +@all", "the same cluster, because distcache refused DEL"},
+		"target without DEL": {"~* +@all", "~* +@all -del", "the same cluster, because distcache refused DEL"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+			execute(t, job.Source, "DC.SET login 0 x 1")
+			logInWith(t, job.Source, test.source)
+			logInWith(t, job.Target, test.target)
+			warnings := recordWarnings(&job)
+			expectProblems(t, job.Copy)
+			expectWarning(t, warnings, test.warning)
+			expectReply(t, job.Target, "KEYS *", "[login]")
+			expectReply(t, job.Target, "DC.FLAGS login", "1")
+		})
+	}
+}
