@@ -4,29 +4,14 @@
 package boltfile
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
-	"io"
 	"os"
 	"time"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
-
-	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
-)
-
-// These constants describe the layout of a bbolt file's first two pages: a 16-byte page header, then the meta record.
-const (
-	pageHeader  = 16
-	metaSize    = 64
-	metaMagic   = 0xED0CDAED
-	metaVersion = 2
-	minPageSize = 1 << 9
-	maxPageSize = 1 << 16
 )
 
 // lockTimeout is how long to wait for a bbolt file's lock. Even after this process closes a file, a child process can
@@ -118,66 +103,6 @@ func With(path string, open func(*bbolt.Options) error) error {
 	return nil
 }
 
-// Resync rewrites and fsyncs the newest meta page of db, so that the disk matches what reads return after a write that
-// may have failed.
-//
-// bbolt fsyncs a transaction's pages before it writes the meta page. If the fsync of the meta page fails, the kernel
-// still caches that page as if it were on disk. The transaction then appears committed until the machine reboots, and
-// the next transaction would overwrite pages that the on-disk meta page still references. For the space after the last
-// page, see [fsutil.DropPageCache].
-func Resync(db *bbolt.DB, path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	// The resync below evicts pages from the kernel's page cache. Unmap them first, because the kernel keeps pages that
-	// are mapped.
-	if fi, err := f.Stat(); err == nil {
-		unmap(db, fi.Size())
-	}
-	return resync(f)
-}
-
-func resync(f *os.File) error {
-	m, err := newestMeta(f)
-	if err != nil {
-		return err
-	}
-	at := int64(m.txid%2) * int64(m.pageSize)
-	page := make([]byte, m.pageSize)
-	if _, err := f.ReadAt(page, at); err != nil {
-		return err
-	}
-	if err := fsutil.DropPageCache(f.Name(), int64(m.pages)*int64(m.pageSize)); err != nil {
-		return err
-	}
-	return fsutil.WriteAt(f.Name(), page, at)
-}
-
-// resyncIfUnlocked rewrites and fsyncs the newest meta page of the file at path; Resync explains why. It does nothing
-// if the file is missing, empty or locked.
-func resyncIfUnlocked(path string) error {
-	f, err := os.OpenFile(path, os.O_RDWR, 0) // NFS grants an exclusive lock only on a file that is open for writing.
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer fsutil.Flocked{File: f}.Close()
-	if fi, err := f.Stat(); err != nil || fi.Size() == 0 {
-		return err
-	}
-	switch err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); { // the same lock that bbolt takes
-	case errors.Is(err, unix.EWOULDBLOCK):
-		return nil // bbolt will report that the file is locked
-	case err != nil:
-		return err
-	}
-	return resync(f)
-}
-
 // A Visit function is called by Check for each key and value in a file, in key order, with the name of the enclosing
 // top-level bucket. A bucket is visited before its contents, as a key with a nil value; for a top-level bucket, the
 // bucket argument is nil too. The contents of nested buckets are reported under their top-level bucket. The slices are
@@ -229,60 +154,6 @@ func Measure(path string, layout Layout, visit Visit) (size, used int64, err err
 		return 0, 0, fmt.Errorf("%s: %w", path, err)
 	}
 	return size, pages * int64(m.pageSize), nil
-}
-
-// newestMeta reads both meta pages and returns the valid one with the higher transaction ID.
-func newestMeta(f io.ReaderAt) (newest meta, err error) {
-	newest, ok := readMeta(f, 0)
-	sizes := []int64{int64(newest.pageSize)}
-	if !ok {
-		sizes = sizes[:0]
-		for s := int64(minPageSize); s <= maxPageSize; s *= 2 {
-			sizes = append(sizes, s)
-		}
-	}
-	for _, s := range sizes {
-		if second, ok2 := readMeta(f, s); ok2 && (!ok || second.txid > newest.txid) {
-			newest, ok = second, true
-		}
-	}
-	if !ok {
-		return newest, fmt.Errorf("%w: no valid meta page", ErrDamaged)
-	}
-	return newest, nil
-}
-
-type meta struct {
-	pageSize       uint32
-	root, freelist uint64 // root and freelist are page numbers.
-	pages, txid    uint64
-}
-
-func readMeta(r io.ReaderAt, at int64) (meta, bool) {
-	b := make([]byte, metaSize)
-	if _, err := r.ReadAt(b, at+pageHeader); err != nil {
-		return meta{}, false
-	}
-	order := binary.NativeEndian
-	if order.Uint32(b) != metaMagic || order.Uint32(b[4:]) != metaVersion {
-		return meta{}, false
-	}
-	h := fnv.New64a()
-	h.Write(b[:metaSize-8])
-	if order.Uint64(b[56:]) != h.Sum64() {
-		return meta{}, false
-	}
-	m := meta{
-		pageSize: order.Uint32(b[8:]),
-		root:     order.Uint64(b[16:]),
-		freelist: order.Uint64(b[32:]),
-		pages:    order.Uint64(b[40:]),
-		txid:     order.Uint64(b[48:]),
-	}
-	if m.pageSize < minPageSize || m.pageSize > maxPageSize || m.pages > 1<<40 {
-		return meta{}, false
-	}
-	return m, true
 }
 
 // Keys validates the bbolt file at path and returns the keys in the given top-level bucket.

@@ -1,7 +1,6 @@
 package boltfile
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 )
@@ -30,7 +29,7 @@ func (a *sizeCheckReader) Read(p []byte) (int, error) {
 	if len(a.head) < pageHeader+metaSize && err == nil {
 		return n, nil
 	}
-	m, ok := readMeta(bytes.NewReader(a.head), 0)
+	m, ok := parseMeta(a.head)
 	if !ok || int64(m.pages)*int64(m.pageSize) != a.size {
 		a.err = fmt.Errorf("%w: the meta page does not match the declared size of %d bytes", ErrDamaged, a.size)
 		return 0, a.err

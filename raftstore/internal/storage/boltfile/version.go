@@ -30,7 +30,7 @@ func VersionOf(tx *bbolt.Tx) Version {
 type metaWriter struct{ meta meta }
 
 func (w *metaWriter) Write(page []byte) (int, error) {
-	w.meta, _ = readMeta(bytes.NewReader(page), 0) // No check accepts the zero value.
+	w.meta, _ = parseMeta(page) // No check accepts the zero value.
 	return 0, io.ErrShortWrite
 }
 
