@@ -180,7 +180,7 @@ func (c *compaction) recopyInBatches(ctx context.Context, keys [][keySize]byte, 
 // recopyBatch recopies keys in one transaction, until it has reached maxRecopyBytes. It returns the number of keys that
 // it has recopied.
 func (c *compaction) recopyBatch(keys [][keySize]byte, pace pacer) (n int, err error) {
-	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
+	err = c.view(func(tx *bbolt.Tx) error {
 		sessions := tx.Bucket(sessionsBucket)
 		return c.put(tx, sessionsBucket, func(b *summedBucket) (err error) {
 			size := 0

@@ -68,7 +68,7 @@ func TestCompactProgress(t *testing.T) {
 	}
 	flush(t, m)
 	c := newCompaction(t, m)
-	c.cancel, c.done = func() {}, make(chan struct{})
+	c.abort, c.done = func(error) {}, make(chan struct{})
 	testutil.OK(t, c.begin())
 	var percents []int64
 	for next := []byte{}; next != nil; {

@@ -77,10 +77,10 @@ func TestCancelDuringReclaim(t *testing.T) {
 	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 	want := dump(t, m)
 	old := hardLink(t, m)
-	own, cancel := context.WithCancel(t.Context())
-	c := &compaction{m: m, path: m.path + compactSuffix, cancel: cancel, done: make(chan struct{})}
+	own, abort := context.WithCancelCause(t.Context())
+	c := &compaction{m: m, path: m.path + compactSuffix, abort: abort, done: make(chan struct{})}
 	testutil.OK(t, errors.Join(c.begin(), c.run(own)))
-	cancel()
+	c.cancel()
 	c.retire(own, nil)
 	if sizeOf(t, old) == 0 {
 		t.Error("the old file was truncated despite the cancellation")

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
+	"strings"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -70,38 +71,65 @@ func View(db *bbolt.DB, f func(*bbolt.Tx) error) error {
 // file is damaged. It avoids db.Update, which after a panic rescans the file on a separate goroutine, where an
 // unreadable block would crash the process.
 //
-// f may be called twice. bbolt drops the errno when it fails to grow the file, so Update extends the file itself to
-// learn the cause, and retries the transaction if that succeeds.
+// f may be called twice, so it must keep no state. bbolt drops the errno when it fails to grow the file, so Update
+// extends the file itself to learn the cause, and retries the transaction if that succeeds.
 func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
-	for again := false; ; again = true {
-		committing := false
-		err := Mapped(func() error {
-			tx, err := db.Begin(true)
-			if err != nil {
-				return err
-			}
-			defer func() { _ = tx.Rollback() }() // a no-op after a commit
-			if err := VersionOf(tx).checkFreelistHeader(); err != nil {
-				return err
-			}
-			if err := f(tx); err != nil {
-				return err
-			}
-			committing = true
-			return tx.Commit()
-		})
-		if committing && err != nil {
-			if damage := checkFreelist(db); errors.Is(damage, ErrDamaged) {
-				return damage
-			}
-		}
-		if !committing || again || !mayBeGrowthFailure(err) {
+	hasCommitFailed, err := update(db, f)
+	if !hasCommitFailed || !mayBeGrowthFailure(err) {
+		return err
+	}
+	if why := lengthen(path); why != nil {
+		return why
+	}
+	_, err = update(db, f)
+	return err
+}
+
+// UpdateOnce is like Update, but never retries the transaction. Use it if f keeps state, or if earlier transactions
+// were not fsynced: bbolt grows a file with an fsync, whose failure may have dropped their pages.
+func UpdateOnce(db *bbolt.DB, f func(*bbolt.Tx) error) error {
+	hasCommitFailed, err := update(db, f)
+	if hasCommitFailed && mayBeGrowthFailure(err) {
+		return withErrno(err)
+	}
+	return err
+}
+
+// update makes one attempt of Update. hasCommitFailed is true if err comes from the commit, and not from f.
+func update(db *bbolt.DB, f func(*bbolt.Tx) error) (hasCommitFailed bool, err error) {
+	committing := false
+	err = Mapped(func() error {
+		tx, err := db.Begin(true)
+		if err != nil {
 			return err
 		}
-		if why := lengthen(path); why != nil {
-			return why
+		defer func() { _ = tx.Rollback() }() // a no-op after a commit
+		if err := VersionOf(tx).checkFreelistHeader(); err != nil {
+			return err
+		}
+		if err := f(tx); err != nil {
+			return err
+		}
+		committing = true
+		return tx.Commit()
+	})
+	if !committing || err == nil {
+		return false, err
+	}
+	if damage := checkFreelist(db); errors.Is(damage, ErrDamaged) {
+		return true, damage
+	}
+	return true, err
+}
+
+// withErrno restores the errno of a full or read-only disk in err, a failure to grow a file. bbolt keeps only its text.
+func withErrno(err error) error {
+	for _, errno := range []unix.Errno{unix.ENOSPC, unix.EDQUOT, unix.EROFS} {
+		if text, ok := strings.CutSuffix(err.Error(), errno.Error()); ok {
+			return fmt.Errorf("%s%w", text, errno)
 		}
 	}
+	return err
 }
 
 // Write calls transaction, which must run its own write transaction on the bbolt file at path. It handles damaged files
