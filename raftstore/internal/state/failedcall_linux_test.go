@@ -3,27 +3,14 @@ package state
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
-	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
-
-// addMany adds n sessions of size bytes each, whose IDs begin with prefix.
-func addMany(t *testing.T, m *Machine, prefix string, n, size int) {
-	t.Helper()
-	var ops []entry.Op
-	for i := range n {
-		ops = append(ops, addOp(fmt.Sprint(prefix, i), 1_000_000+uint64(i), strings.Repeat("x", size)))
-	}
-	applyNext(t, m, at(1), ops...)
-}
 
 // TestCopyFailsIfItCannotGrow fails the fsync with which bbolt extends a compaction's copy. The transaction must not be
 // repeated, because it has advanced the cursor of the first pass.
@@ -43,13 +30,16 @@ func TestCopyFailsIfItCannotGrow(t *testing.T) {
 	}
 }
 
-// flushWithFullDisk flushes m, and fails the nth fdatasync for lack of space. A commit has two: one for its pages, and
-// one for the meta page, which readers see by then.
+// flushWithFullDisk adds sessions to m and flushes them, but fails the nth fdatasync for lack of space. A commit has
+// two: one for its pages, and one for the meta page, which readers see by then.
 func flushWithFullDisk(t *testing.T, m *Machine, nth int) {
 	t.Helper()
+	m.flushMu.Lock() // Keep the background flusher out.
+	defer m.flushMu.Unlock()
+	addMany(t, m, "new", 1000, 10)
 	var err error
 	call := testutil.FileCall{Name: "fdatasync", File: "state.db"}
-	if !testutil.FailCall(t, call, nth, unix.ENOSPC, func() { err = m.Flush() }) || err != nil {
+	if !testutil.FailCall(t, call, nth, unix.ENOSPC, func() { err = m.flushLocked() }) || err != nil {
 		t.Fatalf("the flush has made too few calls, or has failed: %v", err)
 	}
 }
@@ -67,7 +57,6 @@ func TestBackupDuringFailedCommit(t *testing.T) {
 		_, err = io.ReadFull(r, first)
 		testutil.OK(t, err)
 
-		addMany(t, m, "new", 1000, 10)
 		flushWithFullDisk(t, m, nth)
 		addMany(t, m, "later", 1000, 1000)
 		flush(t, m)
@@ -122,9 +111,8 @@ func TestCompactionDuringFailedCommit(t *testing.T) {
 		}
 		testutil.WaitedFor(t, retrying, resume)
 	}()
-	addMany(t, m, "new", 10, 10)
-	want := dump(t, m)
 	flushWithFullDisk(t, m, 2)
+	want := dump(t, m)
 	if err := <-result; !errors.Is(err, unix.ENOSPC) || m.Damage() != nil {
 		t.Errorf("the compaction's error is %v, and the damage %v", err, m.Damage())
 	}

@@ -74,7 +74,7 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 // because a backup stores wall-clock times.
 func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadCloser, error) {
 	h.Time, h.Level = backup.Shift(now, -ahead), m.Level()
-	_, r, err := m.stream(forBackup, func(tx *bbolt.Tx, w io.Writer, checked func() error) error {
+	_, r, err := m.stream(forBackup, func(tx *bbolt.Tx, w io.Writer, checked func() (fileSum, error)) error {
 		meta := tx.Bucket(metaBucket)
 		g, err := generationsIn(meta)
 		if err != nil {
@@ -91,8 +91,10 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 		if err != nil {
 			return err
 		}
+		var visited fileSum
 		cur := new(boltfile.ReadAhead).Cursor(tx.Bucket(sessionsBucket))
 		for k, v := cur.Seek(nil); k != nil; k, v = cur.Next() {
+			visited += itemTerm(k, v)
 			expiry, seq := splitKey(k)
 			at, there := g.at(generationOf(seq))
 			if !there || dead.has(k) {
@@ -109,8 +111,11 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 				return err
 			}
 		}
-		if err := checked(); err != nil {
+		switch inFile, err := checked(); {
+		case err != nil:
 			return err
+		case visited != inFile:
+			return errBackupDiffers
 		}
 		return b.Close()
 	})

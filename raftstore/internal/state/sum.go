@@ -51,6 +51,8 @@ type summedBucket struct {
 	cursor *bbolt.Cursor
 	sum    *fileSum
 	term   func(key, stored []byte) fileSum
+	// changes holds what the transaction adds to each generation's sum. It is nil for the meta bucket.
+	changes generationSums
 	// The bucket has no key between last and next, exclusive, so a run of ascending new keys needs only one search. An
 	// empty last means that no such range is known, and a nil next means the end of the bucket.
 	last, next []byte
@@ -64,9 +66,18 @@ func (s *fileSum) track(tx *bbolt.Tx, name []byte) *summedBucket {
 	b := &summedBucket{bucket: bucket, cursor: bucket.Cursor(), sum: s, term: metaTerm}
 	if bytes.Equal(name, sessionsBucket) {
 		bucket.FillPercent = fillPercent
-		b.term, b.outOfLine = itemTerm, allowsOutOfLine(tx)
+		b.term, b.changes = itemTerm, generationSums{}
+		b.outOfLine = allowsOutOfLine(tx)
 	}
 	return b
+}
+
+// add adds term, which belongs to key, to the sums.
+func (b *summedBucket) add(key []byte, term fileSum) {
+	*b.sum += term
+	if b.changes != nil {
+		b.changes.add(key, term)
+	}
 }
 
 // Put stores a value that ends with its checksum. It replaces a value in either layout.
@@ -76,7 +87,7 @@ func (b *summedBucket) Put(key, stored []byte) error {
 		var old []byte
 		b.next, old = b.cursor.Seek(key)
 		if bytes.Equal(b.next, key) {
-			*b.sum -= b.term(key, old)
+			b.add(key, -b.term(key, old))
 			// bbolt overwrites only a value with a value. For a nested bucket, the cursor returns nil.
 			if isOutOfLine || old == nil {
 				if err := boltfile.Delete(b.cursor, key, old); err != nil {
@@ -86,7 +97,7 @@ func (b *summedBucket) Put(key, stored []byte) error {
 		}
 	}
 	b.last = append(b.last[:0], key...)
-	*b.sum += b.term(key, stored)
+	b.add(key, b.term(key, stored))
 	if isOutOfLine {
 		return boltfile.PutOutOfLine(b.bucket, key, stored)
 	}
@@ -106,7 +117,7 @@ func (b *summedBucket) Delete(key []byte) error {
 	if !bytes.Equal(found, key) {
 		return nil
 	}
-	*b.sum -= b.term(key, old)
+	b.add(key, -b.term(key, old))
 	return boltfile.Delete(b.cursor, key, old)
 }
 
