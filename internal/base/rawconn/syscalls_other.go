@@ -6,29 +6,27 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/eintr"
 )
 
-func read(fd uintptr, b []byte) (int, syscall.Errno) {
-	return retryOnEINTR(func() (int, error) { return syscall.Read(int(fd), b) })
-}
+func read(fd uintptr, b []byte) (int, syscall.Errno) { return callOn(syscall.Read, fd, b) }
 
-func write(fd uintptr, b []byte) (int, syscall.Errno) {
-	return retryOnEINTR(func() (int, error) { return syscall.Write(int(fd), b) })
-}
+func write(fd uintptr, b []byte) (int, syscall.Errno) { return callOn(syscall.Write, fd, b) }
 
-func retryOnEINTR(call func() (int, error)) (int, syscall.Errno) {
-	for {
-		n, err := call()
-		switch err := err.(type) {
-		case nil:
-			return n, 0
-		case syscall.Errno:
-			if err != syscall.EINTR {
-				return n, err
-			}
-		default:
-			return n, syscall.EIO
-		}
+// callOn reads or writes b with the system call that it is given.
+func callOn(call func(fd int, b []byte) (int, error), fd uintptr, b []byte) (n int, _ syscall.Errno) {
+	err := eintr.Retry(func() (err error) {
+		n, err = call(int(fd), b)
+		return err
+	})
+	switch err := err.(type) {
+	case nil:
+		return n, 0
+	case syscall.Errno:
+		return n, err
+	default:
+		return n, syscall.EIO
 	}
 }
 

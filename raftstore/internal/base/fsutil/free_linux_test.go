@@ -26,15 +26,3 @@ func TestIsUnwritable(t *testing.T) {
 		}
 	}
 }
-
-func TestRetryOnEINTR(t *testing.T) {
-	results := []error{unix.EINTR, unix.EINTR, unix.ENOSPC, nil}
-	calls := 0
-	err := retryOnEINTR(func() error {
-		calls++
-		return results[calls-1]
-	})
-	if err != unix.ENOSPC || calls != 3 {
-		t.Errorf("got %v after %d calls", err, calls)
-	}
-}
