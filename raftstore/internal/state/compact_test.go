@@ -16,6 +16,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -179,11 +180,11 @@ func TestCompactAfterCrash(t *testing.T) {
 	testutil.CopyFile(t, path, filepath.Join(dir, "after.db"))
 	for _, name := range []string{"before.db", "after.db"} {
 		left := filepath.Join(dir, name)
-		testutil.OK(t, os.WriteFile(left+compactSuffix, []byte("half a copy"), 0o600))
+		testutil.OK(t, os.WriteFile(left+boltfile.CopySuffix, []byte("half a copy"), 0o600))
 		if got := dump(t, openAt(t, left, manualFlush)); got != want {
 			t.Errorf("%s: the state differs after the crash", name)
 		}
-		if _, err := os.Stat(left + compactSuffix); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(left + boltfile.CopySuffix); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: the partial copy was not removed", name)
 		}
 	}
@@ -199,12 +200,12 @@ func TestCompactAborted(t *testing.T) {
 	if _, _, err := m.Compact(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
-	testutil.OK(t, os.Mkdir(path+compactSuffix, 0o700))
-	testutil.OK(t, os.WriteFile(filepath.Join(path+compactSuffix, "x"), nil, 0o600))
+	testutil.OK(t, os.Mkdir(path+boltfile.CopySuffix, 0o700))
+	testutil.OK(t, os.WriteFile(filepath.Join(path+boltfile.CopySuffix, "x"), nil, 0o600))
 	if _, _, err := m.Compact(t.Context()); err == nil {
 		t.Error("Compact succeeded although a directory blocks its temporary file")
 	}
-	testutil.OK(t, os.RemoveAll(path+compactSuffix))
+	testutil.OK(t, os.RemoveAll(path+boltfile.CopySuffix))
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
 		t.Errorf("%v, %v", files, err)
 	}

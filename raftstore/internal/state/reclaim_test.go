@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // hardLink returns a hard link to m's state file, through which a test can inspect the file after it has been replaced.
@@ -78,7 +79,7 @@ func TestCancelDuringReclaim(t *testing.T) {
 	want := dump(t, m)
 	old := hardLink(t, m)
 	own, abort := context.WithCancelCause(t.Context())
-	c := &compaction{m: m, path: m.path + compactSuffix, abort: abort, done: make(chan struct{})}
+	c := &compaction{m: m, path: m.path + boltfile.CopySuffix, abort: abort, done: make(chan struct{})}
 	testutil.OK(t, errors.Join(c.begin(), c.run(own)))
 	c.cancel()
 	c.retire(own, nil)

@@ -4,6 +4,7 @@ package fsutil
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 
@@ -30,6 +31,23 @@ func WriteAt(path string, data []byte, at int64) error {
 	}
 	_, err = f.WriteAt(data, at)
 	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Copy copies the file at from to a file at to with mode 0600, and fsyncs the copy.
+func Copy(from, to string) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	f, err := os.OpenFile(to, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = io.Copy(f, source); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

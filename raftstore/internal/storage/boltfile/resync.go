@@ -3,6 +3,7 @@ package boltfile
 import (
 	"errors"
 	"os"
+	"sync"
 
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
@@ -17,6 +18,8 @@ import (
 // still caches that page as if it were on disk. The transaction then appears committed until the machine reboots, and
 // the next transaction would overwrite pages that the on-disk meta page still references. For the space after the last
 // page, see [fsutil.DropPageCache].
+//
+// db is nil if a library hides it. Pages that are mapped then stay in the page cache.
 func Resync(db *bbolt.DB, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -25,10 +28,37 @@ func Resync(db *bbolt.DB, path string) error {
 	defer f.Close()
 	// The resync below evicts pages from the kernel's page cache. Unmap them first, because the kernel keeps pages that
 	// are mapped.
-	if fi, err := f.Stat(); err == nil {
-		unmap(db, fi.Size())
+	if fi, err := f.Stat(); err == nil && db != nil {
+		err := View(db, func(*bbolt.Tx) error {
+			unmap(db, fi.Size())
+			return nil
+		})
+		if err != nil { // If db is closed, the file may have another writer.
+			return err
+		}
 	}
 	return resync(f)
+}
+
+// A Writer runs the write transactions of a file that stays in use after one of them has failed. The zero value is
+// ready for use.
+type Writer struct {
+	mu          sync.Mutex // mu is held during a transaction, and guards needsResync.
+	needsResync bool       // needsResync is true if the latest transaction has failed.
+}
+
+// Do calls transaction, which writes to db at path. If the previous transaction has failed, Do first calls [Resync].
+func (w *Writer) Do(db *bbolt.DB, path string, transaction func() error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.needsResync {
+		if err := Resync(db, path); err != nil {
+			return err
+		}
+	}
+	err := transaction()
+	w.needsResync = err != nil
+	return err
 }
 
 func resync(f *os.File) error {

@@ -2,20 +2,18 @@ package boltlog
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/bbolt"
-	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 const (
-	// copySuffix is appended to the log's file name to name the temporary copy made during compaction.
-	copySuffix = ".compact"
 	// minFree is the minimum free space, in bytes, that makes a file worth compacting.
 	minFree = 1 << 20
 	// copyBytes is the maximum size of one transaction during compaction.
@@ -31,22 +29,33 @@ func reclaimable(size, used int64) int64 {
 	return 0
 }
 
-// Used returns the size of the file minus its free pages, in bytes.
-func (l *Log) Used() int64 {
-	var st unix.Stat_t
-	if unix.Stat(l.path, &st) != nil {
-		return 0
-	}
-	return st.Size - int64(l.Stats().FreeAlloc)
+// Used returns the size of the pages in use, in bytes. The file itself ends up to 16 MiB after its last page.
+func (l *Log) Used() (int64, error) {
+	size, err := boltfile.End(l.path)
+	return size - int64(l.Stats().FreeAlloc), err
 }
 
-// Rewrite replaces the log at path with a compacted copy that contains no data of deleted entries. The log must not be
-// open. It stays intact after an error or a crash.
+// ErrRenameNotSynced means that the log has been replaced, but a crash may bring back the old file. Entries that are
+// appended to the new file would then be lost.
+var ErrRenameNotSynced = errors.New("cannot fsync the directory after renaming the rewritten log")
+
+// Rewrite replaces the log at path with a compacted copy that contains no data of deleted entries. If path is a
+// symbolic link, Rewrite replaces its target. The log must not be open.
+//
+// The copy is fsynced before the rename, so a crash leaves one of two equivalent files, and Open removes any leftover
+// copy. The log also stays intact after an error, but must not be written after ErrRenameNotSynced.
 func Rewrite(path string) error {
+	path, err := boltfile.Locate(path)
+	if err != nil {
+		return err
+	}
 	if err := replace(path); err != nil {
 		return err
 	}
-	return fsutil.SyncDir(filepath.Dir(path))
+	if err := fsutil.SyncDir(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("%w: %w", ErrRenameNotSynced, err)
+	}
+	return nil
 }
 
 // Free returns how many bytes the next Open will reclaim by compaction. It returns 0 unless more than half of the file
@@ -60,21 +69,21 @@ func (l *Log) Free() int64 {
 	return reclaimable(size, size-int64(l.Stats().FreeAlloc))
 }
 
-// compact replaces the file at path with a copy that has no free pages. The copy is fsynced before the rename, so a
-// crash leaves one of two equivalent files, and Open removes any leftover copy.
-//
-// If the copy cannot be made, compact logs a warning, keeps the original and returns nil. It returns an error only if
-// the directory fsync fails, because it is then unknown which file would survive a crash.
+// compact rewrites the log at path. If the copy cannot be made, compact logs a warning, keeps the original and returns
+// nil. Its only error is ErrRenameNotSynced.
 func compact(path string, log hclog.Logger) error {
 	if log == nil {
 		log = hclog.NewNullLogger()
 	}
-	if err := replace(path); err != nil {
+	switch err := Rewrite(path); {
+	case errors.Is(err, ErrRenameNotSynced):
+		return err
+	case err != nil:
 		log.Warn("cannot compact the raft log file, which is more than half free", "error", err)
-		return nil
+	default:
+		log.Info("compacted the raft log file, which was more than half free")
 	}
-	log.Info("compacted the raft log file, which was more than half free")
-	return fsutil.SyncDir(filepath.Dir(path))
+	return nil
 }
 
 func replace(path string) error {
@@ -82,7 +91,7 @@ func replace(path string) error {
 	if err != nil {
 		return err
 	}
-	name := path + copySuffix
+	name := path + boltfile.CopySuffix
 	if err := fsutil.Remove(name); err != nil { // remove any copy that a crash left behind
 		return errors.Join(err, from.Close())
 	}

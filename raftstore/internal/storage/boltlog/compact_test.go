@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // newHalfFreeLog creates and closes a log whose file is more than half free. It returns the path and a model of the
@@ -97,10 +98,10 @@ func TestCrash(t *testing.T) {
 	checkCompacted(t, whole, m)
 	for _, part := range []int64{0, 100, 100_000, 1 << 40} {
 		old := image()
-		testutil.CopyFile(t, whole, old+copySuffix)
+		testutil.CopyFile(t, whole, old+boltfile.CopySuffix)
 		fi, err := os.Stat(whole)
 		testutil.OK(t, err)
-		testutil.OK(t, os.Truncate(old+copySuffix, min(part, fi.Size())))
+		testutil.OK(t, os.Truncate(old+boltfile.CopySuffix, min(part, fi.Size())))
 		checkCompacted(t, old, m)
 	}
 }

@@ -33,7 +33,7 @@ func closeLog(t testing.TB, l *Log) {
 // checkNoCopy checks that no temporary compaction copy remains next to path.
 func checkNoCopy(t testing.TB, path string) {
 	t.Helper()
-	if _, err := os.Lstat(path + copySuffix); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Lstat(path + boltfile.CopySuffix); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the compaction copy was not removed (%v)", err)
 	}
 }

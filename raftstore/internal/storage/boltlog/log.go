@@ -41,13 +41,18 @@ type Options struct {
 // boltfile.Mapped, which turns an unreadable block or a damaged page into an error.
 type Log struct {
 	*raftboltdb.BoltStore
-	path   string
+	path   string // path is the location of the file, which is no symbolic link.
+	writer boltfile.Writer
 	failed atomic.Bool // failed is true once a write has failed.
 }
 
 // Open opens the log at path, or creates it with mode 0600. If the file is damaged (boltfile.ErrDamaged) or is not a
 // Raft log (ErrForeign), Open fails without modifying it. A failure to compact the file is only logged.
 func Open(path string, opts Options) (*Log, error) {
+	path, err := boltfile.Locate(path)
+	if err != nil {
+		return nil, err
+	}
 	size, used, err := check(path, opts.CheckValue)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -63,7 +68,7 @@ func Open(path string, opts Options) (*Log, error) {
 	}
 	// Remove any leftover compaction copy. No other process can be writing it, because this process holds the log's
 	// file lock.
-	if err := fsutil.Remove(path + copySuffix); err != nil {
+	if err := fsutil.Remove(path + boltfile.CopySuffix); err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot remove the leftover compaction copy: %w", err), l.Close())
 	}
 	return l, nil
@@ -75,9 +80,9 @@ func (l *Log) open(opts *bbolt.Options) (err error) {
 	return err
 }
 
-// write runs a write transaction; see boltfile.Write.
+// write runs a write transaction; see boltfile.Write. The log stays in use after a failed trim.
 func (l *Log) write(transaction func() error) error {
-	err := boltfile.Write(l.path, transaction)
+	err := l.writer.Do(databaseOf(l.BoltStore), l.path, func() error { return boltfile.Write(l.path, transaction) })
 	if err != nil {
 		l.failed.Store(true)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // filesContaining returns the names of the files under dir that contain the given string.
@@ -93,4 +94,46 @@ func TestPurgeDeleted(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestPurgeOfLinkedLog checks that a purge erases the target of a symbolic link, and keeps the link.
+func TestPurgeOfLinkedLog(t *testing.T) {
+	dir, elsewhere := t.TempDir(), t.TempDir()
+	link := filepath.Join(dir, Bolt.File())
+	l, err := Open(Options{Dir: dir, Kind: Bolt})
+	testutil.OK(t, err)
+	testutil.OK(t, l.StoreLogs(append([]*raft.Log{{Index: 1, Term: 1, Data: []byte("secret")}}, entries(2, 3)...)))
+	testutil.OK(t, l.Close())
+	target := filepath.Join(elsewhere, "log")
+	testutil.OK(t, errors.Join(os.Rename(link, target), os.Symlink(target, link)))
+	testutil.OK(t, os.WriteFile(target+boltfile.CopySuffix, []byte("a secret that a crash has left"), 0o600))
+
+	l, err = Open(Options{Dir: dir, Kind: Bolt})
+	testutil.OK(t, err)
+	defer l.Close()
+	if files := filesContaining(t, elsewhere, "secret"); len(files) != 1 {
+		t.Errorf("after the start, files %v contain the entry", files)
+	}
+	testutil.OK(t, l.DeleteRange(1, 1))
+	_, err = l.PurgeDeleted()
+	testutil.OK(t, err)
+	checkEntries(t, l, 2, 3)
+	if files := filesContaining(t, elsewhere, "secret"); len(files) > 0 {
+		t.Errorf("files %v still contain the deleted entry", files)
+	}
+	if _, err := os.Readlink(link); err != nil {
+		t.Errorf("the link was replaced: %v", err)
+	}
+}
+
+// TestPurgeIgnoresUnusedEnd checks that the unused end of a bbolt file does not count as entries.
+func TestPurgeIgnoresUnusedEnd(t *testing.T) {
+	dir := t.TempDir()
+	l, err := Open(Options{Dir: dir, Kind: Bolt})
+	testutil.OK(t, err)
+	defer l.Close()
+	testutil.OK(t, l.StoreLogs(entries(1, 3)))
+	testutil.OK(t, os.Truncate(filepath.Join(dir, Bolt.File()), 2*maxPurgeBytes))
+	_, err = l.PurgeDeleted()
+	testutil.OK(t, err)
 }

@@ -98,20 +98,22 @@ func Open(dir string, opts Options) (*Log, error) {
 	}
 	failed := new(failure)
 	system := &segmentFS{FS: fs.New(), dir: dir, segment: int64(opts.segment), failed: failed}
+	meta := &metaStore{MetaStore: &metadb.BoltMetaDB{}, path: filepath.Join(dir, metadb.FileName), failed: failed}
 	var w *wal.WAL
 	err := boltfile.Guard(dir, func() (err error) {
 		w, err = wal.Open(dir,
 			wal.WithLogger(opts.Logger),
 			wal.WithMetricsCollector(&metrics.NoOpCollector{}),
 			wal.WithSegmentSize(opts.segment),
-			wal.WithMetaStore(&metaStore{MetaStore: &metadb.BoltMetaDB{}, failed: failed}),
+			wal.WithMetaStore(meta),
 			wal.WithSegmentFiler(segment.NewFiler(dir, system)))
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", dir, err)
 	}
-	if err := restrict(dir); err != nil {
+	// raft-wal fsyncs the directory only for a segment that it creates. The previous process may have failed to do so.
+	if err := errors.Join(restrict(dir), fsutil.SyncDir(dir)); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	return &Log{w, w, w, dir, opts.Covered, failed, system}, nil
@@ -230,13 +232,21 @@ func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, err
 	return f, nil
 }
 
-// metaStore wraps raft-wal's metadata store (wal-meta.db) to record its write errors.
+// metaStore wraps raft-wal's metadata store (wal-meta.db) to record its write errors, and to make it safe to use after
+// a failed trim.
 type metaStore struct {
 	types.MetaStore
+	path   string
+	writer boltfile.Writer
 	failed *failure
 }
 
 // CommitState stores the list of segments, and records any error in m.failed.
 func (m *metaStore) CommitState(s types.PersistentState) error {
-	return m.failed.note(m.MetaStore.CommitState(s))
+	return m.failed.note(m.writer.Do(nil, m.path, func() error { return m.MetaStore.CommitState(s) }))
+}
+
+// SetStable stores value under key in the stable store.
+func (m *metaStore) SetStable(key, value []byte) error {
+	return m.writer.Do(nil, m.path, func() error { return m.MetaStore.SetStable(key, value) })
 }

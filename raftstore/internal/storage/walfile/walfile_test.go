@@ -215,7 +215,7 @@ func TestMetaWriteFails(t *testing.T) {
 	if err := l.StoreLog(logEntry(1)); !errors.Is(err, types.ErrSealed) {
 		t.Errorf("without a recorded failure: got %v, want ErrSealed", err)
 	}
-	m := &metaStore{unwritable{}, failed}
+	m := &metaStore{MetaStore: unwritable{}, failed: failed}
 	if err := m.CommitState(types.PersistentState{}); err != syscall.EIO {
 		t.Errorf("CommitState = %v", err)
 	}
