@@ -57,6 +57,9 @@ func TestKeysAreNeverReplaced(t *testing.T) {
 		"after-a-dump":  append(bytes.Repeat([]byte("    Issuer: CN=ca\r\n"), 500), certificate...),
 		"zero-padded":   append(bytes.Clone(certificate), make([]byte, 100)...),
 		"tickets.1.KEY": make([]byte, 80),
+		"web.key.next":  make([]byte, 80),
+		"web.key.16":    make([]byte, 80),
+		"tickets.1":     bytes.Repeat([]byte{0xff}, 80),
 	} {
 		putFile(t, path, content)
 		checkNotReplaced(t, path)
@@ -113,7 +116,8 @@ func TestEarlierBackupsAreReplaced(t *testing.T) {
 	for path, content := range map[string][]byte{
 		"empty": nil, "previous": previous, "compressed": compressed.Bytes(), "state.db": previous,
 		"n1/backup": previous, "n1/snapshots/backup": previous, "n1/backups/state.db": previous,
-		"encrypted": []byte("-----BEGIN PGP MESSAGE-----\n"),
+		"encrypted": []byte("-----BEGIN PGP MESSAGE-----\n"), "nightly.1": previous, "redis.keys": previous,
+		"web.key.20270104": previous,
 	} {
 		putFile(t, path, content)
 		mustRun(t, "backup", path)
