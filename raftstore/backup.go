@@ -74,8 +74,9 @@ type backupOpener func(m *state.Machine, now uint64, ahead int64, h backup.Heade
 func (s *Store) writeBackup(ctx context.Context, w io.Writer, inspect inspectFunc, open backupOpener) error {
 	var r io.ReadCloser
 	err := inspect(ctx, func(n *node, now uint64) (err error) {
+		cluster, _ := n.State.ClusterID()
 		r, err = open(n.State, now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
-			MaxItems: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes})
+			MaxItems: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes, ClusterID: cluster.String()})
 		return err
 	})
 	if r != nil {
@@ -104,6 +105,9 @@ type BackupInfo struct {
 	Bytes    uint64       `json:"bytes"`    // the total size of all keys and values in the backup
 	Plain    uint64       `json:"plain_sessions"`
 	Sealed   []SealedWith `json:"sealed,omitempty"`
+	// ClusterID is the ID of the node's cluster. It is empty if the cluster had none, or the node ran version 0.16.0 or
+	// earlier.
+	ClusterID string `json:"cluster_id,omitempty"`
 }
 
 // SealedWith counts the sessions in a backup that are encrypted with one key ring (one generation of encryption keys).
@@ -114,7 +118,7 @@ type SealedWith struct {
 
 // ReadBackup reads a whole backup from r, verifies its integrity, and returns a summary. If progress is not nil,
 // ReadBackup calls it periodically with the number of sessions read so far. It returns ErrNoBackup, ErrBackupDamaged or
-// an error from r.
+// an error from r. After an error, the summary covers what was read before it.
 func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, err error) {
 	b, err := backup.NewReader(r)
 	if err != nil {
@@ -123,6 +127,7 @@ func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, e
 	info.Time = time.UnixMilli(int64(b.Time)).UTC()
 	info.Node = b.Node
 	info.Version = b.Version
+	info.ClusterID = b.ClusterID
 	now, rings := uint64(time.Now().UnixMilli()), map[seal.RingID]uint64{}
 	var s backup.Record
 	for {

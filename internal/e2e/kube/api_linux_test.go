@@ -87,7 +87,7 @@ type podObject struct {
 }
 
 type containerSpec struct {
-	Name          string
+	Name, Image   string
 	Command, Args []string
 	Env           []struct {
 		Name, Value string

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,8 +40,11 @@ func newCluster(t *testing.T, plane *controlPlane, namespace string) *cluster {
 // kubectlExec matches "kubectl exec", which needs a real kubelet. The groups are the pod and the command.
 var kubectlExec = regexp.MustCompile(`^kubectl (?:-n \S+ )?exec (\S+) -- (.*)$`)
 
-// try runs a shell script or one "kubectl exec" command, and returns its output.
+// try runs a shell script, or one "kubectl exec" or "kubectl logs" command, and returns its output.
 func (c *cluster) try(script string) (string, error) {
+	if selector, ok := strings.CutPrefix(script, "kubectl logs -l "); ok {
+		return c.logs(selector)
+	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), stepTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-ec", script)
@@ -58,6 +62,19 @@ func (c *cluster) try(script string) (string, error) {
 		err = fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
 	return string(out), err
+}
+
+// logs stands in for "kubectl logs -l", which needs a real kubelet. It returns the output of the pods with the label
+// that selector names.
+func (c *cluster) logs(selector string) (out string, err error) {
+	var list struct{ Items []podObject }
+	err = c.call("GET", "pods?labelSelector="+url.QueryEscape(selector), nil, &list)
+	for _, object := range list.Items {
+		if p := c.pod(object.Metadata.Name); p != nil {
+			out += p.log.String()
+		}
+	}
+	return out, err
 }
 
 // run is like try, but fails the test if the script fails.

@@ -30,10 +30,23 @@ func newContainer(p *pod, spec containerSpec, volumes map[string]string) (*conta
 	c := &container{containerSpec: spec, pod: p, root: filepath.Join(p.k.dir, p.network, "containers", spec.Name)}
 	err := errors.Join(c.mount(p.k.plane.dir+"/bin", "/usr/bin", true), c.mount(p.k.dir+"/etc", "/etc", true),
 		c.mount("/proc", "/proc", false), c.setCommand())
+	if spec.Image == "busybox" {
+		err = errors.Join(err, c.installBusyBox())
+	}
 	for _, m := range spec.VolumeMounts {
 		err = errors.Join(err, c.mount(volumes[m.Name], m.MountPath, m.ReadOnly))
 	}
 	return c, err
+}
+
+// installBusyBox stands in for the image busybox, with the machine's own BusyBox. That must be linked statically.
+func (c *container) installBusyBox() error {
+	path, err := exec.LookPath("busybox")
+	if err != nil {
+		return err
+	}
+	program, err := os.ReadFile(path)
+	return errors.Join(err, os.MkdirAll(c.root+"/bin", 0o755), os.WriteFile(c.root+"/bin/rm", program, 0o755))
 }
 
 func (c *container) mount(from, at string, readOnly bool) error {

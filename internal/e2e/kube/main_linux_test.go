@@ -46,7 +46,7 @@ var scenarios = []struct {
 	run  func(*cluster)
 }{
 	{"install", install}, {"rollout", rollout}, {"restart", restart}, {"scale", scale}, {"repair", repair},
-	{"options", options}, {"ca", replaceCA}, {"manifest", manifest}, {"subchart", subchart},
+	{"options", options}, {"loss", totalLoss}, {"ca", replaceCA}, {"manifest", manifest}, {"subchart", subchart},
 }
 
 func TestMain(m *testing.M) {

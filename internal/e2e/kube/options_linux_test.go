@@ -21,8 +21,7 @@ func options(c *cluster) {
 	c.run("kubectl exec distcache-0 -- dc_server -check")
 	l := c.newLedger().start()
 	l.finish()
-	c.run("kubectl create job backup --from=cronjob/distcache-backup")
-	c.run("kubectl wait --for=condition=Complete --timeout=5m job/backup")
+	c.runBackupJob("backup")
 	// Keys are not encrypted, so they show that the search reaches the data and the backup.
 	c.run("grep -rl key1 ../claims | grep distcache.backup")
 	c.mustFail("grep -rl "+valuePrefix+" ../claims", "exit status 1")

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+)
+
+// newCluster serves a new cluster that has one record of the given size, and returns the cluster's ID.
+func newCluster(t *testing.T, size int) (*raftstore.Store, string) {
+	t.Helper()
+	s := withSessions(t)
+	putValue(t, s, size)
+	testutil.Eventually(t, "the cluster has an ID", func() bool { return s.Status().ClusterID != "" })
+	return s, s.Status().ClusterID
+}
+
+func putValue(t *testing.T, s *raftstore.Store, size int) {
+	t.Helper()
+	_, err := s.Put(t.Context(), []byte("login"), wire.Record{Value: make([]byte, size)}, wire.Condition{})
+	testutil.OK(t, err)
+}
+
+// backupStart returns size bytes that begin like a backup with the given cluster ID and time.
+func backupStart(clusterID string, taken time.Time, size int) []byte {
+	header, _ := json.Marshal(map[string]any{"time": taken.UnixMilli(), "version": "0.16.0", "cluster_id": clusterID})
+	const blockInfo = 1
+	block := append([]byte{blockInfo}, header...)
+	b := binary.BigEndian.AppendUint32([]byte("distcache backup 1\n"), uint32(len(header)))
+	sum := crc32.Checksum(append(make([]byte, 8), block...), crc32.MakeTable(crc32.Castagnoli))
+	b = append(binary.BigEndian.AppendUint32(b, sum), block...)
+	return append(b, make([]byte, size-len(b))...)
+}
+
+// expectBackup backs up to path. The files in the working directory must then be "nightly" and kept, and the command
+// must have warned of each kept file.
+func expectBackup(t *testing.T, path string, kept ...string) {
+	t.Helper()
+	code, _, notes := runWithStatus(t, "backup", path)
+	if code != 0 || strings.Count(notes, "warning") != len(kept) {
+		t.Fatalf("exit status %d, printed %q, want %d warnings", code, notes, len(kept))
+	}
+	for _, name := range kept {
+		if !strings.Contains(notes, name) {
+			t.Errorf("%q does not name %s", notes, name)
+		}
+	}
+	expectFiles(t, append(kept, "nightly")...)
+	mustRun(t, "backup", "-verify", path)
+}
+
+func expectFiles(t *testing.T, want ...string) {
+	t.Helper()
+	slices.Sort(want)
+	if got, _ := filepath.Glob("*"); !slices.Equal(got, want) {
+		t.Fatalf("got the files %q, want %q", got, want)
+	}
+}
+
+func expectContent(t *testing.T, path string, want []byte) {
+	t.Helper()
+	if !bytes.Equal(contentOf(t, path), want) {
+		t.Errorf("%s has other content", path)
+	}
+}
+
+func TestBackupsOfLostClustersAreKept(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, first := newCluster(t, 100_000)
+	expectBackup(t, "nightly")
+	if out := mustRun(t, "backup", "-verify", "-json", "nightly"); !strings.Contains(out, `"cluster_id": "`+first) {
+		t.Errorf("the summary lacks the cluster ID: %s", out)
+	}
+	good := contentOf(t, "nightly")
+
+	_, second := newCluster(t, 10_000)
+	expectBackup(t, "nightly", "nightly.kept-"+first)
+	expectBackup(t, "nightly", "nightly.kept-"+first)
+
+	withSessions(t) // This cluster has never stored anything.
+	expectBackup(t, "nightly", "nightly.kept-"+first, "nightly.kept-"+second)
+	expectContent(t, "nightly.kept-"+first, good)
+}
+
+func TestWhichBackupsAreKept(t *testing.T) {
+	_, id := newCluster(t, 1000)
+	const other = "0123456789abcdef"
+	size, now := len(mustRun(t, "backup", "-")), time.Now()
+	for name, test := range map[string]struct {
+		old  []byte
+		kept []string
+	}{
+		"same cluster":   {old: backupStart(id, now, 10*size)},
+		"twice as large": {old: backupStart(other, now, 2*size)},
+		"larger":         {backupStart(other, now, 2*size+10), []string{"nightly.kept-" + other}},
+		"no ID":          {backupStart("", now, 10*size), []string{"nightly.kept-unknown"}},
+		"path as the ID": {backupStart("/../"+other, now, 10*size), []string{"nightly.kept-unknown"}},
+		"no backup":      {old: make([]byte, 10*size)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			putFile(t, "nightly", test.old)
+			expectBackup(t, "nightly", test.kept...)
+		})
+	}
+}
+
+func TestClustersWithoutIDsAreToldApartByVersion(t *testing.T) {
+	for version, want := range map[string][]string{
+		"0.16.0": {"nightly"}, "0.17.0": {"nightly", "nightly.kept-unknown"},
+	} {
+		t.Chdir(t.TempDir())
+		putFile(t, "nightly", backupStart("", time.Now(), 10_000))
+		f, err := createSecret("nightly")
+		testutil.OK(t, err)
+		testutil.OK(t, commitBackup(f, "nightly", raftstore.BackupInfo{Version: version}))
+		testutil.OK(t, f.Close())
+		expectFiles(t, want...)
+	}
+}
+
+func TestBackupIsKeptBesideTheTargetOfALink(t *testing.T) {
+	withSessions(t)
+	t.Chdir(t.TempDir())
+	link := filepath.Join(t.TempDir(), "link")
+	target, err := filepath.Abs("nightly")
+	testutil.OK(t, err)
+	testutil.OK(t, os.Symlink(target, link))
+	putFile(t, "nightly", backupStart("", time.Now(), 10_000))
+	expectBackup(t, link, "nightly.kept-unknown")
+	expectBackup(t, link, "nightly.kept-unknown")
+}
+
+func TestKeptFileIsReplacedOnlyByALaterBackup(t *testing.T) {
+	withSessions(t)
+	const id, kept = "0123456789abcdef", "nightly.kept-0123456789abcdef"
+	now := time.Now()
+	old := backupStart(id, now, 10_000)
+	for i, existing := range [][]byte{
+		backupStart(id, now.Add(time.Hour), 1000), backupStart("", now.Add(-time.Hour), 1000), []byte("notes"),
+	} {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			putFile(t, "nightly", old)
+			putFile(t, kept, existing)
+			if code, _, notes := runWithStatus(t, "backup", "nightly"); code != 1 || !strings.Contains(notes, kept) {
+				t.Errorf("exit status %d, printed %q", code, notes)
+			}
+			expectFiles(t, "nightly", kept)
+			expectContent(t, "nightly", old)
+			expectContent(t, kept, existing)
+		})
+	}
+
+	// A script may back up several clusters through one file.
+	t.Chdir(t.TempDir())
+	putFile(t, "nightly", old)
+	putFile(t, kept, backupStart(id, now.Add(-time.Hour), 1000))
+	expectBackup(t, "nightly", kept)
+	expectContent(t, kept, old)
+}
+
+func TestBackupFailsIfTheOldFileCannotBeKept(t *testing.T) {
+	withSessions(t)
+	t.Chdir(t.TempDir())
+	name := strings.Repeat("n", 244) // The temporary file's name fits into 255 bytes, but the kept file's does not.
+	old := backupStart("", time.Now(), 10_000)
+	putFile(t, name, old)
+	if code, _, notes := runWithStatus(t, "backup", name); code != 1 || !strings.Contains(notes, "was not replaced") {
+		t.Errorf("exit status %d, printed %q", code, notes)
+	}
+	expectFiles(t, name)
+	expectContent(t, name, old)
+}
+
+func TestKeptFileReturnsIfTheCommitFails(t *testing.T) {
+	t.Chdir(t.TempDir())
+	old := backupStart("", time.Now(), 10_000)
+	putFile(t, "nightly", old)
+	f, err := createSecret("nightly")
+	testutil.OK(t, err)
+	defer f.Close()
+	testutil.OK(t, os.Remove(f.Name()))
+	if commitBackup(f, "nightly", raftstore.BackupInfo{}) == nil {
+		t.Error("the commit has succeeded without its file")
+	}
+	expectFiles(t, "nightly")
+	expectContent(t, "nightly", old)
+}
