@@ -125,7 +125,7 @@ func replay(t *testing.T, sys system, rec *recording, moments int, random *rand.
 	log, err := os.Open(rec.writeLog)
 	testutil.OK(t, err)
 	defer log.Close()
-	ops := readWriteLog(io.NewSectionReader(log, 0, rec.ledger.now()))
+	ops := readWriteLog(io.NewSectionReader(log, 0, rec.ledger.Now()))
 	r := &replayer{t: t, log: log, flushed: rec.empty, future: ops}
 	host := newHost(t, sys, rec)
 	for _, s := range rec.spans {
@@ -231,11 +231,11 @@ func (h *host) inspect(ctx context.Context, moment int64) (fault, notYet error) 
 	}
 	// Each node decrypts with its own key file, so ask all of them.
 	for _, address := range h.redis {
-		found, err := h.ledger.read(address)
+		found, err := h.read(address)
 		if err != nil {
 			return nil, err
 		}
-		if fault := h.ledger.check(found, moment); fault != nil {
+		if fault := h.checkValues(found, moment); fault != nil {
 			return fault, nil
 		}
 	}

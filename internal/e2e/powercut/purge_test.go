@@ -1,13 +1,11 @@
 package powercut
 
 import (
-	"bytes"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/distcache/distcache/internal/testkit/ledger"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -17,8 +15,8 @@ const erasedUser = "erased-user-"
 
 // purge stores and deletes the keys of a user, and then purges all nodes while clients write, the leader first.
 func (r *recorder) purge() {
-	own := keys(erasedUser, 100)
-	r.set(r.randomValues(own, 2000))
+	own := ledger.Keys(erasedUser, 100)
+	r.set(ledger.RandomValues(r.random, own, 2000))
 	for _, node := range nodes {
 		r.poll("the user in the state file of "+node, func() bool {
 			_, err := r.try("grep -q %s /data/%s/state.db", erasedUser, node)
@@ -28,7 +26,7 @@ func (r *recorder) purge() {
 	conn, err := workload.Dial(r.redis[0], replyTimeout)
 	testutil.OK(r.t, err)
 	defer conn.Close()
-	testutil.OK(r.t, r.ledger.record(sameValue(own, absent), func() error {
+	testutil.OK(r.t, r.ledger.Record(ledger.SameValue(own, ledger.Absent), func() error {
 		_, err := conn.Do(append([]string{"DEL"}, own...)...)
 		return err
 	}))
@@ -36,11 +34,11 @@ func (r *recorder) purge() {
 	leader := r.status("n1").Leader
 	followers := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return node == leader })
 	r.purgedAt = map[string]int64{}
-	r.begin = r.ledger.now()
+	r.begin = r.ledger.Now()
 	r.whileWriting(func() {
 		for _, node := range append([]string{leader}, followers...) {
 			r.sh("%s compact -purge", admin(node))
-			r.purgedAt[node] = r.ledger.now()
+			r.purgedAt[node] = r.ledger.Now()
 		}
 	})
 }
@@ -52,18 +50,12 @@ func (r *recording) checkErased(dir string, moment int64) error {
 		if purgedAt > moment {
 			continue
 		}
-		err := filepath.WalkDir(filepath.Join(dir, node), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() {
-				return err
-			}
-			content, err := os.ReadFile(path)
-			if bytes.Contains(content, []byte(erasedUser)) {
-				return fmt.Errorf("the purge of %s had succeeded, but %s contains the erased user", node, d.Name())
-			}
-			return err
-		})
+		file, err := testutil.FileWith(filepath.Join(dir, node), erasedUser)
 		if err != nil {
 			return err
+		}
+		if file != "" {
+			return fmt.Errorf("the purge of %s had succeeded, but %s contains the erased user", node, file)
 		}
 	}
 	return nil

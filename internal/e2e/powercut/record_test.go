@@ -2,7 +2,7 @@ package powercut
 
 import (
 	"context"
-	"encoding/hex"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/testkit/ledger"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -23,13 +24,16 @@ import (
 
 var nodes = []string{"n1", "n2", "n3"}
 
+// group holds keys that always change together, in one transaction or one restore.
+var group = ledger.Keys("group", 40)
+
 // A recording is what the guest did in one scenario.
 type recording struct {
 	scenario
-	members  string // members is the nodes' -cluster list. Its loopback addresses are free on the host too.
-	ledger   *ledger
-	writeLog string // writeLog is the path of QEMU's write log.
-	empty    string // empty is the path of an image of the disk before the first write.
+	members  string         // members is the nodes' -cluster list. Its loopback addresses are free on the host too.
+	ledger   *ledger.Ledger // ledger has the size of the write log as its clock.
+	writeLog string         // writeLog is the path of QEMU's write log.
+	empty    string         // empty is the path of an image of the disk before the first write.
 	spans    []span
 	purgedAt map[string]int64 // purgedAt holds the moment at which the purge of each node had succeeded.
 }
@@ -55,6 +59,24 @@ func (r *recording) flags(dir, node, redis string) []string {
 	return flags
 }
 
+// read returns the values that the server at the Redis address has for all keys of the ledger.
+func (r *recording) read(address string) (map[string]string, error) {
+	conn, err := workload.Dial(address, replyTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return r.ledger.Read(conn)
+}
+
+// checkValues returns an error unless found is a possible state after a power cut at the given moment.
+func (r *recording) checkValues(found map[string]string, moment int64) error {
+	if slices.ContainsFunc(group, func(key string) bool { return found[key] != found[group[0]] }) {
+		return errors.New("only a part of a transaction or of a restore has survived")
+	}
+	return r.ledger.Check(found, moment)
+}
+
 // A recorder runs activities in a guest.
 type recorder struct {
 	*guest
@@ -70,7 +92,7 @@ func record(t *testing.T, sys system, s scenario, random *rand.Rand) *recording 
 	testutil.OK(t, err)
 	rec := &recording{scenario: s, members: fmt.Sprintf("n1=%s,n2=%s,n3=%s", peers[0], peers[1], peers[2]),
 		writeLog: filepath.Join(dir, "writes"), empty: filepath.Join(dir, "empty")}
-	rec.ledger = newLedger(func() int64 {
+	rec.ledger = ledger.New(func() int64 {
 		info, err := os.Stat(rec.writeLog)
 		if err != nil {
 			t.Error(err)
@@ -95,7 +117,7 @@ func record(t *testing.T, sys system, s scenario, random *rand.Rand) *recording 
 	}
 	r.perform("first-start")
 	for batch := range 10 {
-		r.set(r.randomValues(keys(fmt.Sprint("bulk", batch, "-"), 100), 1000))
+		r.set(ledger.RandomValues(r.random, ledger.Keys(fmt.Sprint("bulk", batch, "-"), 100), 1000))
 	}
 	if s.large {
 		r.enlarge()
@@ -111,7 +133,7 @@ func record(t *testing.T, sys system, s scenario, random *rand.Rand) *recording 
 // enlarge stores more than a quarter of the nodes' memory limit, and checks that their state files store freelists.
 func (r *recorder) enlarge() {
 	for batch := range 36 {
-		r.set(r.randomValues(keys(fmt.Sprint("large", batch, "-"), 32), 16000))
+		r.set(ledger.RandomValues(r.random, ledger.Keys(fmt.Sprint("large", batch, "-"), 32), 16000))
 	}
 	for _, node := range nodes {
 		r.poll("a stored freelist", func() bool {
@@ -125,13 +147,13 @@ func (r *recorder) enlarge() {
 // perform runs an activity, and notes its span if the scenario asks for the activity.
 func (r *recorder) perform(name string) {
 	started := time.Now()
-	r.begin = r.ledger.now()
+	r.begin = r.ledger.Now()
 	activities[name](r)
 	if slices.Contains(r.activities, name) {
-		r.spans = append(r.spans, span{name, r.begin, r.ledger.now()})
+		r.spans = append(r.spans, span{name, r.begin, r.ledger.Now()})
 	}
 	r.t.Logf("recorded %s in %v; %d acknowledged writes so far", name, time.Since(started).Round(time.Second),
-		r.ledger.acknowledged())
+		r.ledger.Acknowledged())
 }
 
 // activities holds what the operator and the clients do, by name.
@@ -195,14 +217,14 @@ func (r *recorder) writes() {
 func (r *recorder) restore() {
 	r.setGroup()
 	r.sh("%s backup /tmp/backup", admin("n1"))
-	saved, err := r.ledger.read(r.redis[0])
+	saved, err := r.read(r.redis[0])
 	testutil.OK(r.t, err)
 	r.setGroup()
-	r.set(r.randomValues(append(keys("bulk0-", 50), keys("unsaved", 50)...), 100))
-	values := sameValue(keys("unsaved", 50), absent)
+	r.set(ledger.RandomValues(r.random, append(ledger.Keys("bulk0-", 50), ledger.Keys("unsaved", 50)...), 100))
+	values := ledger.SameValue(ledger.Keys("unsaved", 50), ledger.Absent)
 	maps.Copy(values, saved)
-	r.begin = r.ledger.now()
-	testutil.OK(r.t, r.ledger.record(values, func() error {
+	r.begin = r.ledger.Now()
+	testutil.OK(r.t, r.ledger.Record(values, func() error {
 		_, err := r.try("%s restore -discard /tmp/backup", admin("n2"))
 		return err
 	}))
@@ -212,7 +234,7 @@ func (r *recorder) restore() {
 func (r *recorder) snapshot() {
 	node := r.stopFollower()
 	r.awaitTrim(node)
-	r.begin = r.ledger.now()
+	r.begin = r.ledger.Now()
 	r.start(node)
 	r.setGroup()
 }
@@ -222,7 +244,7 @@ func (r *recorder) replace() {
 	r.awaitTrim("")
 	node := r.stopFollower()
 	r.sh("mv /data/%s /data/lost; sync; rm -r /data/lost", node)
-	r.begin = r.ledger.now()
+	r.begin = r.ledger.Now()
 	r.start(node)
 	r.setGroup()
 }
@@ -233,23 +255,16 @@ func (r *recorder) addRing() {
 	r.whileWriting(func() {
 		r.sh("cd /data; dc_admin seal-key n1.key -add; " +
 			"for n in n2 n3; do cp -p n1.key copy; sync; mv copy $n.key; done; sync; kill -HUP $(cat /tmp/*.pid)")
-		r.awaitStatus("the new key ring", nodes, olderRingsCanGo)
+		r.awaitStatus("the new key ring", nodes, procs.OlderRingsCanGo)
 	})
-}
-
-// olderRingsCanGo reports whether "dc_admin status" says that a node's older key rings can be dropped.
-func olderRingsCanGo(s raftstore.Status) bool {
-	rings := strings.Fields(s.SealedBy)
-	return len(rings) > 1 && s.SealsWith != "" && strings.HasPrefix(rings[len(rings)-1], s.SealsWith) &&
-		s.OlderSessions+s.OlderRecords == 0 && s.SealCommon
 }
 
 // dropRing removes the old key ring from each node's key file, as soon as the nodes no longer need it.
 func (r *recorder) dropRing() {
-	if !olderRingsCanGo(r.status("n1")) {
+	if !procs.OlderRingsCanGo(r.status("n1")) {
 		r.addRing()
 	}
-	r.begin = r.ledger.now()
+	r.begin = r.ledger.Now()
 	r.sh("cd /data; old=$(dc_admin seal-key n1.key -show | awk 'NR == 2 { print $1 }'); " +
 		"for key in n?.key; do dc_admin seal-key $key -drop $old; done; kill -HUP $(cat /tmp/*.pid)")
 	r.awaitStatus("the old key ring to go", nodes, func(s raftstore.Status) bool {
@@ -258,7 +273,7 @@ func (r *recorder) dropRing() {
 	r.setGroup()
 }
 
-func (r *recorder) setGroup() { r.set(sameValue(group, randomValue(r.random, 200))) }
+func (r *recorder) setGroup() { r.set(ledger.SameValue(group, ledger.RandomValue(r.random, 200))) }
 
 // set stores values in one transaction, through n1.
 func (r *recorder) set(values map[string]string) {
@@ -269,23 +284,7 @@ func (r *recorder) set(values map[string]string) {
 	conn, err := workload.Dial(r.redis[0], replyTimeout)
 	testutil.OK(r.t, err)
 	defer conn.Close()
-	testutil.OK(r.t, r.ledger.record(values, func() error { _, err := conn.Do(command...); return err }))
-}
-
-func (r *recorder) randomValues(keys []string, size int) map[string]string {
-	values := map[string]string{}
-	for _, key := range keys {
-		values[key] = randomValue(r.random, size)
-	}
-	return values
-}
-
-func randomValue(random *rand.Rand, size int) string {
-	data := make([]byte, size/2)
-	for i := range data {
-		data[i] = byte(random.Uint32())
-	}
-	return hex.EncodeToString(data)
+	testutil.OK(r.t, r.ledger.Record(values, func() error { _, err := conn.Do(command...); return err }))
 }
 
 // whileWriting calls f while a client of each node adds, overwrites and deletes keys.
@@ -313,17 +312,17 @@ func (r *recorder) keepWriting(ctx context.Context, address, prefix string, rand
 	defer conn.Close()
 	for err == nil && ctx.Err() == nil {
 		key := fmt.Sprint(prefix, "-", random.IntN(60))
-		value := randomValue(random, []int{20, 500, 6000}[random.IntN(3)])
+		value := ledger.RandomValue(random, []int{20, 500, 6000}[random.IntN(3)])
 		command := []string{"SET", key, value}
 		switch kind := random.IntN(100); {
 		case kind < 15:
-			command, value = []string{"DEL", key}, absent
+			command, value = []string{"DEL", key}, ledger.Absent
 		case kind < 40:
-			key += "-" + randomValue(random, 8)
+			key += "-" + ledger.RandomValue(random, 8)
 			command[1] = key
 		}
 		sent := time.Now()
-		err = r.ledger.record(map[string]string{key: value}, func() error { _, err := conn.Do(command...); return err })
+		err = r.ledger.Record(map[string]string{key: value}, func() error { _, err := conn.Do(command...); return err })
 		// Leave the guest idle at times. Its clock crawls while it is busy, and the nodes' timers would hardly fire.
 		wait.For(ctx, time.Duration(random.IntN(8))*time.Since(sent))
 	}

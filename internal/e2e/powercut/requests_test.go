@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/testkit/ledger"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -111,7 +112,7 @@ func (m *meter) fill(t *testing.T, sys system, dir, redis string) {
 			command = append(command, fmt.Sprintf("PHPREDIS_SESSION:%026d", login))
 			written++
 		}
-		_, err := conn.Do(append(command, randomValue(random, 1000))...)
+		_, err := conn.Do(append(command, ledger.RandomValue(random, 1000))...)
 		testutil.OK(t, err)
 	}
 }

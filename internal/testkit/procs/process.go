@@ -31,6 +31,9 @@ type Process struct {
 	// Env holds additional environment variables for the process. The process also inherits this process's environment,
 	// except for the ETCD* and DC_SERVER_* variables.
 	Env []string
+	// Prepare, if not nil, is called on the thread that then starts the process. It may change what the process
+	// inherits from that thread, which is not used for anything else afterwards.
+	Prepare func() error
 
 	cmd    *exec.Cmd
 	exited chan struct{}
@@ -48,11 +51,17 @@ func (p *Process) Start() error {
 	cmd.SysProcAttr = dieWithParent()
 	started := make(chan error)
 	exited := make(chan struct{})
+	prepare := p.Prepare
 	go func() {
 		defer close(exited)
 		// The child dies with the thread that starts it. Reserve that thread, so that no other goroutine can end it.
 		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
+		if prepare == nil {
+			defer runtime.UnlockOSThread()
+		} else if err := prepare(); err != nil {
+			started <- err
+			return
+		}
 		err := cmd.Start()
 		started <- err
 		if err == nil {

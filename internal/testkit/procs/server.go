@@ -78,3 +78,10 @@ func (s *Server) Status(ctx context.Context) (raftstore.Status, error) {
 	defer c.Close()
 	return c.Status(ctx)
 }
+
+// OlderRingsCanGo reports whether "dc_admin status" says that a node's older key rings can be dropped.
+func OlderRingsCanGo(s raftstore.Status) bool {
+	rings := strings.Fields(s.SealedBy)
+	return len(rings) > 1 && s.SealsWith != "" && strings.HasPrefix(rings[len(rings)-1], s.SealsWith) &&
+		s.OlderSessions+s.OlderRecords == 0 && s.SealCommon
+}

@@ -3,9 +3,12 @@
 package testutil
 
 import (
+	"bytes"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,4 +36,24 @@ func Written(path string) ([]byte, error) {
 			return nil, err
 		}
 	}
+}
+
+// FileWith returns the path of a file below dir that contains text, or "" if there is none. It ignores a file that is
+// removed during the search.
+func FileWith(dir, text string) (found string, err error) {
+	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		content, err := Written(path)
+		if bytes.Contains(content, []byte(text)) {
+			found = path
+			return fs.SkipAll
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	return found, err
 }
