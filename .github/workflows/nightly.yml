@@ -32,6 +32,7 @@ jobs:
           - {name: dist-check, run: make dist-check}
           - {name: kube-check, run: make kube-check, minutes: 150}
           - {name: powercut, run: make powercut, minutes: 240, apt: qemu-system-x86 busybox linux-image-cloud-amd64}
+          - {name: disk-errors, run: make disk-errors SEED=$GITHUB_RUN_NUMBER}
           - {name: endurance, run: make endurance}
           - {name: cross, run: make cross}
           - {name: caddy, run: make caddy}
