@@ -111,10 +111,6 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	if r != nil && mayHaveGrown {
 		r.Drains = false // The commit merges this write with an earlier write that may have added elements.
 	}
-	isMissing := e.known && e.current == nil
-	if isMissing && r != nil && r.Timeout == 0 {
-		t.txn.createsPermanentKey = true
-	}
 	t.save(e)
 	e.saved = len(t.undo)
 	t.b.writes++
