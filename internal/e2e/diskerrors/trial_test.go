@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -81,9 +80,13 @@ func (l *lab) newTrial(t *testing.T, c testCase, peers []string) *trial {
 // onDisk returns the path of a file on the faulty disk.
 func (tr *trial) onDisk(name string) string { return filepath.Join(tr.dir, "disk", name) }
 
-// alarm matches the output that no failed system call justifies.
-var alarm = regexp.MustCompile(
-	`(?m)^(panic:|fatal error:|unexpected fault).*|state file is damaged|please report this bug`)
+// isAlarm reports whether no failed system call justifies a line of a program's output. A node cannot tell a failed
+// read from a bad sector, so it may call its state file damaged for that reason.
+func isAlarm(line string) bool {
+	isCrash := strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:")
+	isDamage := strings.Contains(line, "state file is damaged") && !strings.Contains(line, "the disk can't read")
+	return isCrash || isDamage || strings.Contains(line, "please report this bug")
+}
 
 // close ends the trial's processes, checks their output, and removes its files.
 func (tr *trial) close() outcome {
@@ -92,8 +95,10 @@ func (tr *trial) close() outcome {
 		p.Kill()
 		fmt.Fprintf(&logs, "--- %s\n%s\n", p.Name, p.Log())
 	}
-	if found := alarm.FindString(logs.String()); found != "" {
-		tr.errorf("a program says %q", found)
+	for line := range strings.SplitSeq(logs.String(), "\n") {
+		if isAlarm(line) {
+			tr.errorf("a program says: %s", line)
+		}
 	}
 	if err := tr.disk.Close(); err != nil {
 		tr.errorf("the model of the disk has failed: %v", err)

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/testkit/seccomp"
 )
 
 const (
@@ -59,13 +61,13 @@ func New(root, attic string, fault Fault) *Disk {
 // Attach puts the processes that the calling thread starts from now on under the Disk's control. The caller must have
 // locked its goroutine to the thread, and must never unlock it; see procs.Process.Prepare.
 func (d *Disk) Attach() error {
-	listener, err := installFilter(filteredCalls)
+	listener, err := seccomp.Install(filterRules())
 	if err != nil {
 		return err
 	}
 	d.serving.Go(func() {
 		defer listener.Close()
-		err := serve(listener, d.respond)
+		err := seccomp.Serve(listener, d.respond)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.err = cmp.Or(d.err, err)
@@ -140,17 +142,17 @@ func (d *Disk) Reboot() error {
 }
 
 // respond decides the outcome of one system call.
-func (d *Disk) respond(n *notification) response {
+func (d *Disk) respond(n *seccomp.Notification) seccomp.Response {
 	r, err := decode(n)
 	isOnDisk := r.path == d.root || strings.HasPrefix(r.path, d.root+"/")
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	outcome := proceed
+	outcome := seccomp.Proceed
 	if err == nil && isOnDisk && !r.isFutile() {
 		outcome, err = d.execute(r, d.inject(r))
 	}
 	// The caller may have been killed, or may have passed a descriptor that is not open.
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && !isExiting(n.thread) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && !isExiting(n.Thread) {
 		d.err = cmp.Or(d.err, fmt.Errorf("cannot follow the call %s of %q: %w", r.call, r.path, err))
 	}
 	return outcome
@@ -199,7 +201,7 @@ func (d *Disk) inject(r request) injection {
 	switch {
 	case point == f.Point:
 		d.failedAt, d.isPending = time.Now(), true
-		if f.Mode == Short && r.args[2] > 1 {
+		if f.Mode == Short && r.Args[2] > 1 {
 			return shorten
 		}
 		return fail
@@ -213,24 +215,24 @@ func (d *Disk) inject(r request) injection {
 }
 
 // execute updates the model with r, and returns the response to r.
-func (d *Disk) execute(r request, injected injection) (response, error) {
+func (d *Disk) execute(r request, injected injection) (seccomp.Response, error) {
 	if d.isOff {
-		return result(0, unix.EIO), unix.Kill(int(r.thread), unix.SIGKILL)
+		return seccomp.Result(0, unix.EIO), unix.Kill(int(r.Thread), unix.SIGKILL)
 	}
 	switch injected {
 	case fail:
-		return result(0, d.fault.Errno), d.noteFailure(r)
+		return seccomp.Result(0, d.fault.Errno), d.noteFailure(r)
 	case shorten:
-		half := int(r.args[2] / 2)
+		half := int(r.Args[2] / 2)
 		if err := d.noteWrite(r, int64(half)); err != nil {
-			return proceed, err
+			return seccomp.Proceed, err
 		}
 		written, err := r.writePart(half)
-		return result(written, err), err
+		return seccomp.Result(written, err), err
 	case cutPower:
 		d.isOff = true
 		err := d.noteSync(r, false)
-		return proceed, errors.Join(err, unix.Kill(int(r.thread), unix.SIGKILL))
+		return seccomp.Proceed, errors.Join(err, unix.Kill(int(r.Thread), unix.SIGKILL))
 	}
 	return d.succeed(r)
 }
@@ -248,36 +250,36 @@ func (d *Disk) noteFailure(r request) error {
 }
 
 // succeed is like execute, for a call that the fault does not affect.
-func (d *Disk) succeed(r request) (response, error) {
+func (d *Disk) succeed(r request) (seccomp.Response, error) {
 	switch r.call {
 	case Statfs:
-		return result(0, nil), r.reportSpace(d.free, diskBytes)
+		return seccomp.Result(0, nil), r.reportSpace(d.free, diskBytes)
 	case Unlink:
-		return result(0, d.names.remove(r.path, int(r.args[2]))), nil
+		return seccomp.Result(0, d.names.remove(r.path, int(r.Args[2]))), nil
 	case Rename:
-		to, err := r.pathAt(int32(r.args[2]), r.args[3])
+		to, err := r.pathAt(int32(r.Args[2]), r.Args[3])
 		if err != nil {
-			return proceed, err
+			return seccomp.Proceed, err
 		}
 		var flags uint
-		if r.number == unix.SYS_RENAMEAT2 {
-			flags = uint(r.args[4])
+		if r.Number == unix.SYS_RENAMEAT2 {
+			flags = uint(r.Args[4])
 		}
-		return result(0, d.names.rename(r.path, to, flags)), nil
+		return seccomp.Result(0, d.names.rename(r.path, to, flags)), nil
 	case Create:
 		d.names.beforeCreate(r.path)
 	case Open:
-		if r.args[2]&unix.O_TRUNC != 0 {
-			return proceed, d.noteTruncation(r.path, 0)
+		if r.Args[2]&unix.O_TRUNC != 0 {
+			return seccomp.Proceed, d.noteTruncation(r.path, 0)
 		}
 	case Ftruncate:
-		return proceed, d.noteTruncation(r.link(), int64(r.args[1]))
+		return seccomp.Proceed, d.noteTruncation(r.link(), int64(r.Args[1]))
 	case Write, Pwrite:
-		return proceed, d.noteWrite(r, int64(r.args[2]))
+		return seccomp.Proceed, d.noteWrite(r, int64(r.Args[2]))
 	case Fsync, Fdatasync:
-		return proceed, d.noteSync(r, false)
+		return seccomp.Proceed, d.noteSync(r, false)
 	}
-	return proceed, nil
+	return seccomp.Proceed, nil
 }
 
 // noteWrite records that the write r is about to change length bytes. To save time, it ignores writes before the fault,

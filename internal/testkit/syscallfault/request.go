@@ -5,14 +5,14 @@ package syscallfault
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/testkit/seccomp"
 )
 
 // descriptorCalls holds the system calls that name their file by a descriptor, and pathCalls those that name it by a
@@ -29,33 +29,46 @@ var (
 		unix.SYS_OPENAT: Open, unix.SYS_RENAMEAT: Rename, unix.SYS_RENAMEAT2: Rename, unix.SYS_STATFS: Statfs,
 		unix.SYS_UNLINKAT: Unlink,
 	}
-	filteredCalls = slices.AppendSeq(slices.Collect(maps.Keys(descriptorCalls)), maps.Keys(pathCalls))
 )
+
+// filterRules selects those calls, except for anonymous memory mappings. Go's runtime makes them while it holds locks.
+func filterRules() (rules []seccomp.Rule) {
+	for _, calls := range []map[int32]Call{descriptorCalls, pathCalls} {
+		for number, call := range calls {
+			rule := seccomp.Rule{Number: number}
+			if call == Mmap {
+				rule.UnlessFlag = unix.MAP_ANONYMOUS
+			}
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
 
 // A request is a decoded system call, whose thread is waiting.
 type request struct {
-	*notification
+	*seccomp.Notification
 	call Call
 	path string // path is absolute, unless the file is a socket or a pipe.
 	fd   int32  // fd is the file's descriptor, for one of the descriptorCalls.
 }
 
 // decode finds the kind and the file of the call n.
-func decode(n *notification) (r request, err error) {
-	r = request{notification: n, call: pathCalls[n.number], fd: int32(n.args[0])}
+func decode(n *seccomp.Notification) (r request, err error) {
+	r = request{Notification: n, call: pathCalls[n.Number], fd: int32(n.Args[0])}
 	switch {
 	case r.call == Statfs:
-		r.path, err = r.pathAt(unix.AT_FDCWD, n.args[0])
+		r.path, err = r.pathAt(unix.AT_FDCWD, n.Args[0])
 	case r.call != "":
-		r.path, err = r.pathAt(int32(n.args[0]), n.args[1])
+		r.path, err = r.pathAt(int32(n.Args[0]), n.Args[1])
 	default:
-		r.call = descriptorCalls[n.number]
+		r.call = descriptorCalls[n.Number]
 		if r.call == Mmap {
-			r.fd = int32(n.args[4])
+			r.fd = int32(n.Args[4])
 		}
 		r.path, err = os.Readlink(r.link())
 	}
-	if r.call == Open && n.args[2]&unix.O_CREAT != 0 && !exists(r.path) {
+	if r.call == Open && n.Args[2]&unix.O_CREAT != 0 && !exists(r.path) {
 		r.call = Create
 	}
 	return r, err
@@ -75,14 +88,14 @@ func isDirectory(path string) bool {
 // os.Remove tries to remove each path both as a file and as a directory.
 func (r request) isFutile() bool {
 	if r.call == Unlink {
-		wantsDirectory := r.args[2]&unix.AT_REMOVEDIR != 0
+		wantsDirectory := r.Args[2]&unix.AT_REMOVEDIR != 0
 		return !exists(r.path) || isDirectory(r.path) != wantsDirectory
 	}
 	return r.call == Mkdir && exists(r.path) || r.call == Rename && !exists(r.path)
 }
 
 // link returns a path that leads to the open file, even if the file has been removed.
-func (r request) link() string { return fmt.Sprintf("/proc/%d/fd/%d", r.thread, r.fd) }
+func (r request) link() string { return fmt.Sprintf("/proc/%d/fd/%d", r.Thread, r.fd) }
 
 // pathAt returns the absolute form of the path that is at address in the caller's memory, and is relative to the
 // caller's descriptor directory.
@@ -95,9 +108,9 @@ func (r request) pathAt(directory int32, address uint64) (string, error) {
 	if bytes.HasPrefix(name, []byte("/")) {
 		return filepath.Clean(string(name)), nil
 	}
-	link := fmt.Sprintf("/proc/%d/fd/%d", r.thread, directory)
+	link := fmt.Sprintf("/proc/%d/fd/%d", r.Thread, directory)
 	if directory == unix.AT_FDCWD {
-		link = fmt.Sprintf("/proc/%d/cwd", r.thread)
+		link = fmt.Sprintf("/proc/%d/cwd", r.Thread)
 	}
 	base, err := os.Readlink(link)
 	return filepath.Join(base, string(name)), err
@@ -105,7 +118,7 @@ func (r request) pathAt(directory int32, address uint64) (string, error) {
 
 // readMemory fills b from the caller's memory, up to the end of the mapping.
 func (r request) readMemory(b []byte, address uint64) error {
-	_, err := unix.ProcessVMReadv(int(r.thread), []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}},
+	_, err := unix.ProcessVMReadv(int(r.Thread), []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}},
 		[]unix.RemoteIovec{{Base: uintptr(address), Len: len(b)}}, 0)
 	return err
 }
@@ -113,9 +126,9 @@ func (r request) readMemory(b []byte, address uint64) error {
 // writeOffset returns the file offset at which the write r begins.
 func (r request) writeOffset() (offset int64, err error) {
 	if r.call == Pwrite {
-		return int64(r.args[3]), nil
+		return int64(r.Args[3]), nil
 	}
-	info, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", r.thread, r.fd))
+	info, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", r.Thread, r.fd))
 	if err == nil {
 		_, err = fmt.Sscanf(string(info), "pos: %d", &offset)
 	}
@@ -125,7 +138,7 @@ func (r request) writeOffset() (offset int64, err error) {
 // writePart executes the write r for the caller, but only for its first n bytes.
 func (r request) writePart(n int) (written int, err error) {
 	data := make([]byte, n)
-	if err := r.readMemory(data, r.args[1]); err != nil {
+	if err := r.readMemory(data, r.Args[1]); err != nil {
 		return 0, err
 	}
 	fd, err := r.duplicate()
@@ -134,14 +147,14 @@ func (r request) writePart(n int) (written int, err error) {
 	}
 	defer unix.Close(fd)
 	if r.call == Pwrite {
-		return unix.Pwrite(fd, data, int64(r.args[3]))
+		return unix.Pwrite(fd, data, int64(r.Args[3]))
 	}
 	return unix.Write(fd, data)
 }
 
 // duplicate returns a descriptor that shares its file offset with the caller's descriptor.
 func (r request) duplicate() (fd int, err error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.thread))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.Thread))
 	if err != nil {
 		return 0, err
 	}
@@ -164,7 +177,7 @@ func (r request) reportSpace(free, size int64) error {
 		Bfree: uint64(free / pageBytes), Bavail: uint64(free / pageBytes)}
 	const length = unsafe.Sizeof(st)
 	local := []unix.Iovec{{Base: (*byte)(unsafe.Pointer(&st)), Len: uint64(length)}}
-	remote := []unix.RemoteIovec{{Base: uintptr(r.args[1]), Len: int(length)}}
-	_, err := unix.ProcessVMWritev(int(r.thread), local, remote, 0)
+	remote := []unix.RemoteIovec{{Base: uintptr(r.Args[1]), Len: int(length)}}
+	_, err := unix.ProcessVMWritev(int(r.Thread), local, remote, 0)
 	return err
 }

@@ -1,6 +1,6 @@
 // Package testutil has helpers that the tests of several packages share: polling for a condition, golden files,
 // listeners and servers that close when the test ends, in-process daemons, and faulty disks. From this module it
-// imports only wire and memnet, so that the tests of any package can use it.
+// imports only wire, memnet and seccomp, so that the tests of any package can use it.
 package testutil
 
 import (

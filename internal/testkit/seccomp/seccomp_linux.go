@@ -1,78 +1,57 @@
-//go:build linux && amd64
-
-package syscallfault
+package seccomp
 
 import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// A notification is the kernel's struct seccomp_notif: a system call that waits for a response.
-type notification struct {
+// A Notification is the kernel's struct seccomp_notif: a system call that waits for a response.
+type Notification struct {
 	id     uint64
-	thread uint32
+	Thread uint32
 	_      uint32 // flags
-	number int32
+	Number int32
 	_      uint32 // architecture
 	_      uint64 // instruction pointer
-	args   [6]uint64
+	Args   [6]uint64
 }
 
-// A response is the kernel's struct seccomp_notif_resp.
-type response struct {
+// A Response is the kernel's struct seccomp_notif_resp.
+type Response struct {
 	id    uint64
 	value int64
 	errno int32 // errno is negated.
 	flags uint32
 }
 
-// proceed is the response that lets the kernel execute the call.
-var proceed = response{flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+// Proceed is the response that lets the kernel execute the call.
+var Proceed = Response{flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 
-// result returns the response that ends a call with value, or with the errno in err.
-func result(value int, err error) response {
+// Result returns the response that ends a call with value, or with the errno in err.
+func Result(value int, err error) Response {
 	var errno unix.Errno
 	if errors.As(err, &errno) {
-		return response{errno: -int32(errno)}
+		return Response{errno: -int32(errno)}
 	}
-	return response{value: int64(value)}
+	return Response{value: int64(value)}
 }
 
-// Supported returns an error that names the kernel's missing feature if a Disk cannot work here.
-func Supported() error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // The thread ends with this goroutine, and so does its filter.
-		listener, err := installFilter(nil)
-		if err == nil {
-			err = listener.Close()
-		}
-		done <- err
-	}()
-	if err := <-done; err != nil {
-		return err
-	}
-	self, err := unix.PidfdOpen(os.Getpid(), 0)
-	if err != nil {
-		return fmt.Errorf("pidfd_open is not available: %w", err)
-	}
-	defer unix.Close(self)
-	duplicate, err := unix.PidfdGetfd(self, self, 0)
-	if err != nil {
-		return fmt.Errorf("pidfd_getfd is not available: %w", err)
-	}
-	return unix.Close(duplicate)
+// A Rule selects the system calls with one number.
+type Rule struct {
+	Number int32
+	// UnlessFlag, if not 0, exempts the calls whose fourth argument has this bit.
+	UnlessFlag uint32
 }
 
-// installFilter makes the system calls with the given numbers wait for a response through listener. It affects the
-// calling thread, and the processes that this thread starts.
-func installFilter(numbers []int32) (listener *os.File, err error) {
-	program := filterProgram(numbers)
+// Install makes the system calls that the rules select wait for a response through listener. It affects the
+// calling thread, and the processes that this thread starts. The filter cannot be removed, so the caller must have
+// locked its goroutine to the thread, and must never unlock it.
+func Install(rules []Rule) (listener *os.File, err error) {
+	program := filterProgram(rules)
 	header := unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("PR_SET_NO_NEW_PRIVS is not available: %w", err)
@@ -90,33 +69,32 @@ func installFilter(numbers []int32) (listener *os.File, err error) {
 	return os.NewFile(fd, "seccomp"), err
 }
 
-// filterProgram returns a BPF program that selects the system calls with the given numbers. It lets anonymous memory
-// mappings pass, because Go's runtime makes them while it holds locks.
-func filterProgram(numbers []int32) []unix.SockFilter {
+// filterProgram returns a BPF program that applies the rules.
+func filterProgram(rules []Rule) []unix.SockFilter {
 	const (
 		load        = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS
 		jumpIfEqual = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 		jumpIfSet   = unix.BPF_JMP | unix.BPF_JSET | unix.BPF_K
-		// These are offsets in struct seccomp_data.
-		numberOffset, mmapFlagsOffset = 0, 40
+		// These are offsets in struct seccomp_data, on a little-endian machine.
+		numberOffset, fourthArgumentOffset = 0, 40
 	)
 	allow := unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW}
 	notify := unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF}
 	program := []unix.SockFilter{{Code: load, K: numberOffset}}
-	for _, number := range numbers {
+	for _, rule := range rules {
 		action := []unix.SockFilter{notify}
-		if number == unix.SYS_MMAP {
-			action = []unix.SockFilter{{Code: load, K: mmapFlagsOffset},
-				{Code: jumpIfSet, K: unix.MAP_ANONYMOUS, Jf: 1}, allow, notify}
+		if rule.UnlessFlag != 0 {
+			action = []unix.SockFilter{{Code: load, K: fourthArgumentOffset},
+				{Code: jumpIfSet, K: rule.UnlessFlag, Jf: 1}, allow, notify}
 		}
-		program = append(program, unix.SockFilter{Code: jumpIfEqual, K: uint32(number), Jf: uint8(len(action))})
+		program = append(program, unix.SockFilter{Code: jumpIfEqual, K: uint32(rule.Number), Jf: uint8(len(action))})
 		program = append(program, action...)
 	}
 	return append(program, allow)
 }
 
-// serve responds to the notifications of listener until it is closed, or no process has the filter any more.
-func serve(listener *os.File, respond func(*notification) response) error {
+// Serve responds to the notifications of listener until it is closed, or no process has the filter any more.
+func Serve(listener *os.File, respond func(*Notification) Response) error {
 	raw, err := listener.SyscallConn()
 	if err != nil {
 		return err
@@ -140,8 +118,8 @@ func serve(listener *os.File, respond func(*notification) response) error {
 	return failure
 }
 
-func serveOne(listener uintptr, respond func(*notification) response) error {
-	var n notification
+func serveOne(listener uintptr, respond func(*Notification) Response) error {
+	var n Notification
 	err := ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&n))
 	if err == nil {
 		r := respond(&n)

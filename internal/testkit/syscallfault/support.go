@@ -1,0 +1,39 @@
+//go:build linux && amd64
+
+package syscallfault
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/testkit/seccomp"
+)
+
+// Supported returns an error that names the kernel's missing feature if a Disk cannot work here.
+func Supported() error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // The thread ends with this goroutine, and so does its filter.
+		listener, err := seccomp.Install(nil)
+		if err == nil {
+			err = listener.Close()
+		}
+		done <- err
+	}()
+	if err := <-done; err != nil {
+		return err
+	}
+	self, err := unix.PidfdOpen(os.Getpid(), 0)
+	if err != nil {
+		return fmt.Errorf("pidfd_open is not available: %w", err)
+	}
+	defer unix.Close(self)
+	duplicate, err := unix.PidfdGetfd(self, self, 0)
+	if err != nil {
+		return fmt.Errorf("pidfd_getfd is not available: %w", err)
+	}
+	return unix.Close(duplicate)
+}
