@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/wire"
 )
 
 func recordsCommand() *command {
@@ -21,7 +22,8 @@ func recordsCommand() *command {
 		subcommands: []string{"get", "delete"},
 		summary:     "list, show or delete Redis and memcached keys",
 		about: `Lists the records (Redis and memcached keys) of one database, with their types and expiry times. At
-most -limit records are shown. memcached clients use database 0.
+most -limit records are shown. memcached clients use database 0, unless -memcached-db gives their port
+another one. If the list is empty and -db is not given, standard error names the databases with keys.
 
   records                        list records in database 0
   records -db 1 -prefix cart:    list keys in database 1 with this prefix
@@ -129,6 +131,57 @@ func (c *call) listRecords(ctx context.Context, db uint8, prefix string) error {
 	if err != nil {
 		return err
 	}
+	if err := c.printRecordList(found); err != nil {
+		return err
+	}
+	if len(found.Records) == 0 && c.db == nil {
+		c.mentionOtherDatabases(ctx)
+	}
+	return nil
+}
+
+// mentionOtherDatabases names the databases other than 0 that have keys, so that an empty list of database 0 is not
+// mistaken for an empty store.
+func (c *call) mentionOtherDatabases(ctx context.Context) {
+	others, err := c.otherDatabasesWithKeys(ctx)
+	switch {
+	case err != nil:
+		c.warnf("this list covers only database 0, and the others could not be checked: %s", sanitize(err.Error()))
+	case len(others) > 0:
+		fmt.Fprintf(c.stderr, "This list covers only database 0. There are keys in %s; use -db to list them.\n",
+			describeDatabases(others))
+	}
+}
+
+// otherDatabasesWithKeys returns the databases other than 0 that have keys. It prefers the node's status, because each
+// listing is written to the node's log.
+func (c *call) otherDatabasesWithKeys(ctx context.Context) (others []int, err error) {
+	status, err := c.node.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range status.Databases.List() {
+		if d.DB != 0 && d.Keys > 0 {
+			others = append(others, int(d.DB))
+		}
+	}
+	if status.Role != admin.RoleMemory || status.Records == 0 {
+		return others, nil
+	}
+	// The status of an in-memory server has only the total number of records.
+	for db := uint8(1); db < wire.Databases; db++ {
+		found, err := c.node.Records(ctx, db, "", 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(found.Records) > 0 {
+			others = append(others, int(db))
+		}
+	}
+	return others, nil
+}
+
+func (c *call) printRecordList(found admin.RecordList) error {
 	if c.json {
 		return c.printJSON(found)
 	}

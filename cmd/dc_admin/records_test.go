@@ -118,3 +118,40 @@ func TestRecordsGetShowsElements(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyListNamesOtherDatabases(t *testing.T) {
+	const note = "This list covers only database 0. There are keys in databases 1, 2, 3; use -db to list them.\n"
+	for name, open := range map[string]func(*testing.T) store.Keyspace{
+		"node": func(t *testing.T) store.Keyspace {
+			s := withSessions(t, "alpha")
+			serve(t, storeNode{s})
+			return s
+		},
+		"memory": func(t *testing.T) store.Keyspace {
+			m := store.NewMemory(0)
+			t.Cleanup(func() { m.Close() })
+			serve(t, admin.Memory{Name: "n1", Sessions: m.Len, Records: m})
+			return m
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			expectNotes := func(args, want string) {
+				t.Helper()
+				code, out, notes := runWithStatus(t, strings.Fields(args)...)
+				if code != 0 || notes != want || strings.Contains(out, "database") {
+					t.Errorf("%s: exit status %d, output %q and notes %q, want the notes %q", args, code, out, notes,
+						want)
+				}
+			}
+			records := open(t)
+			expectNotes("records", "")
+			withRecords(t, records)
+			expectNotes("records", "")
+			expectNotes("records -prefix nothing", note)
+			mustRun(t, "flush", "records", "-db", "0", "-yes")
+			expectNotes("records", note)
+			expectNotes("records -json", note)
+			expectNotes("records -db 0", "")
+		})
+	}
+}
