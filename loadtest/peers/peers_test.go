@@ -152,12 +152,12 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestShared checks that the table has the rate and the latency of each number of pages, for both builds.
+// TestShared checks that the table has the rate and the latency of each size and number of pages, for both builds.
 func TestShared(t *testing.T) {
 	report := runBench(t, "shared -rounds 1 -duration 10ms -baseline "+buildServer(t))
-	for _, pages := range []string{"16", "200"} {
-		matchAll(t, report, pages+` in flight: pages per second( \| [\d.]+){3}`,
-			pages+` in flight: median latency in ms( \| [\d.]+){3}`)
+	for _, row := range []string{"500 bytes, 16", "500 bytes, 200", "1024 bytes, 16", "1024 bytes, 200"} {
+		matchAll(t, report, row+` in flight: pages per second( \| [\d.]+){3}`,
+			row+` in flight: median latency in ms( \| [\d.]+){3}`)
 	}
 }
 

@@ -16,7 +16,8 @@ import (
 // Lettuce do. The servers are those of a pagesBench.
 type sharedBench struct {
 	pagesBench
-	inFlight []int // inFlight holds the numbers of concurrent pages.
+	inFlight []int  // inFlight holds the numbers of concurrent pages.
+	session  string // session is the value of all sessions in the current measurement.
 }
 
 func sharedFlags(set *config.Set) func(*lab) {
@@ -38,23 +39,41 @@ func sharedFlags(set *config.Set) func(*lab) {
 	}
 }
 
+// run measures two sizes of sessions, because they take different paths. A proxy forwards a group of commands to the
+// leader only while its reads return at most 1 KiB each, including the framing of the reply.
+//
+// All rounds of the small sessions come first. After a large read, a proxy stops forwarding such groups for up to 30 s,
+// which would distort a later measurement of small sessions.
 func (b sharedBench) run() {
-	sites := b.startSites()
-	for _, s := range sites {
-		command, pairs := fillSessions()
-		for batch := range slices.Chunk(pairs, 2*farmBatch) {
-			b.check(s.conn.pipeline(slices.Concat(command, batch)))
-		}
-	}
+	servers := b.startSites()
+	sites := slices.Clone(servers)
 	if last := sites[len(sites)-1]; last.conn.waitsForDisks {
 		hasty := &plain{protocol: redisProtocol, conn: last.conn.conn, in: last.conn.in}
 		sites = append(sites, site{last.name + " without WAITAOF", hasty})
 	}
-	alternate(b.lab, sites, func(s site) {
-		for _, pages := range b.inFlight {
-			b.measure(s, pages)
+	for _, session := range []string{string(pageValue), farmSession} {
+		b.session = session
+		b.logf("sessions of %d bytes", len(session))
+		for _, s := range servers {
+			b.storeSessions(s)
 		}
-	})
+		alternate(b.lab, sites, func(s site) {
+			for _, pages := range b.inFlight {
+				b.measure(s, pages)
+			}
+		})
+	}
+}
+
+// storeSessions gives all sessions of s the value b.session.
+func (b sharedBench) storeSessions(s site) {
+	var pairs []string
+	for i := range farmSessions {
+		pairs = append(pairs, farmKey(i), b.session)
+	}
+	for batch := range slices.Chunk(pairs, 2*farmBatch) {
+		b.check(s.conn.pipeline(slices.Concat([]string{"MSET"}, batch)))
+	}
 }
 
 // measure adds one round for s, with the given number of pages in flight, to the table.
@@ -66,7 +85,7 @@ func (b sharedBench) measure(s site, pages int) {
 	b.check(err)
 	began := time.Now()
 	latencies := b.servePages(s.name, conn, pages, b.duration)
-	row := fmt.Sprint(pages, " in flight")
+	row := fmt.Sprintf("%d bytes, %d in flight", len(b.session), pages)
 	b.table.add(s.name, row+": pages per second", float64(len(latencies))/time.Since(began).Seconds())
 	b.table.add(s.name, row+": median latency in ms", newSpread(latencies).median)
 	after, err := readCPU(nil, nil)
@@ -84,7 +103,7 @@ func (b sharedBench) servePages(system string, conn *sharedConn, pages int, dura
 		running.Go(func() {
 			for again := true; again; {
 				began := time.Now()
-				errs[i] = sendSharedExpressPage(conn, farmKey(rand.IntN(farmSessions)))
+				errs[i] = sendSharedExpressPage(conn, farmKey(rand.IntN(farmSessions)), b.session)
 				latencies[i] = append(latencies[i], 1000*time.Since(began).Seconds())
 				again = errs[i] == nil && time.Now().Before(end) && b.ctx.Err() == nil
 			}
@@ -97,11 +116,11 @@ func (b sharedBench) servePages(system string, conn *sharedConn, pages int, dura
 	return slices.Concat(latencies...)
 }
 
-// sendSharedExpressPage reads and checks the session with the given key, and then renews its TTL.
-func sendSharedExpressPage(conn *sharedConn, key string) error {
+// sendSharedExpressPage reads the session with the given key, checks that its value is want, and renews its TTL.
+func sendSharedExpressPage(conn *sharedConn, key, want string) error {
 	err := conn.do(appendCommand(nil, []byte("GET"), []byte(key)), func(r *bufio.Reader) error {
 		session, err := readBulk(r)
-		if err == nil && string(session) != farmSession {
+		if err == nil && string(session) != want {
 			return errWrongData
 		}
 		return err
