@@ -18,6 +18,8 @@ const (
 	// evictionDelay is the pause between a copy and its comparison. A cluster that the copy has filled beyond a limit
 	// evicts about 50 ms later, and the comparison must see that.
 	evictionDelay = time.Second
+	// maxSourceLag is how late a healthy follower may learn of a commit. See rediscopy.Job.MaxSourceLag.
+	maxSourceLag = 500 * time.Millisecond
 	// redisProgressInterval is the time between two progress messages of "redis".
 	redisProgressInterval = 10 * time.Second
 )
@@ -176,7 +178,7 @@ func (c *call) newRedisJob(ctx context.Context) (*rediscopy.Job, error) {
 		return nil, err
 	}
 	job := &rediscopy.Job{Source: source, Target: target, Databases: c.databases, TargetDatabase: c.targetDatabase,
-		Shard: c.shard}
+		Shard: c.shard, MaxSourceLag: maxSourceLag}
 	job.Warn = func(message string) { fmt.Fprintf(c.stderr, "warning: %s\n", message) }
 	return job, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
 )
@@ -21,6 +22,9 @@ type Job struct {
 	TargetDatabase *int
 	// Shard says that the source is one master of a Redis Cluster, and limits the job to the keys of that master.
 	Shard bool
+	// MaxSourceLag is how long Copy waits for a write to the target to appear in a distcache source, before it takes
+	// them for separate clusters. A follower with "-reads local" sees each write late.
+	MaxSourceLag time.Duration
 	// Warn, if set, is called for each check that a server does not allow.
 	Warn func(message string)
 	// Progress, if set, is called after each batch with the number of keys that Copy or Compare has read so far.

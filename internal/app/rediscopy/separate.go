@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
 )
@@ -14,6 +16,10 @@ const (
 	markerPrefix = "dc_admin:marker:"
 	// markerTTL, in seconds, removes the marker of an interrupted job.
 	markerTTL = "60"
+	// markerPollInterval is the pause between two looks for the marker in the source.
+	markerPollInterval = 20 * time.Millisecond
+	// sameClusterQuestion starts the warning of a job that cannot use a marker.
+	sameClusterQuestion = "whether the source and the target are the same cluster, because "
 )
 
 // ErrSameCluster is returned by Copy, before it has copied anything, for two addresses of one distcache.
@@ -41,31 +47,43 @@ func (j *Job) checkSeparate() error {
 // checkOtherCluster returns ErrSameCluster if the source sees a marker that is briefly stored in the target's database
 // db. The nodes and proxies of distcache report no common ID on their Redis ports.
 func (j *Job) checkOtherCluster(db int) error {
-	const question = "whether the source and the target are the same cluster, because "
-	number, marker := strconv.Itoa(db), markerPrefix+rand.Text()
 	if err := j.Target.selectDatabase(db); err != nil {
 		return err
 	}
+	marker := markerPrefix + rand.Text()
 	_, err := j.Target.do("DEL", marker) // A user who could not delete the marker must not store it.
 	if err == nil {
 		_, err = j.Target.do("SET", marker, "", "EX", markerTTL)
 	}
 	if errors.As(err, new(refusal)) {
-		j.warn(question + err.Error())
+		j.warn(sameClusterQuestion + err.Error())
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	seen, readErr := j.Source.pipeline([]command{{"SELECT", number}, {"EXISTS", marker}})
+	verdict := j.lookForMarker(db, marker)
 	_, err = j.Target.do("DEL", marker)
-	switch {
-	case readErr != nil, err != nil:
-		return cmp.Or(readErr, err)
-	case seen[1].text == "1":
-		return ErrSameCluster
-	case isRefusal(seen[0].err, "NOPERM"), isRefusal(seen[1].err, "NOPERM"):
-		j.warn(question + "the source may not read all of database " + number)
+	return cmp.Or(verdict, err)
+}
+
+// lookForMarker returns ErrSameCluster if marker appears in the source's database db within j.MaxSourceLag.
+func (j *Job) lookForMarker(db int, marker string) error {
+	deadline := time.Now().Add(j.MaxSourceLag)
+	for {
+		isLastLook := !time.Now().Before(deadline)
+		replies, err := j.Source.pipeline([]command{{"SELECT", strconv.Itoa(db)}, {"EXISTS", marker}})
+		switch {
+		case err != nil:
+			return err
+		case replies[1].text == "1":
+			return ErrSameCluster
+		case isRefusal(replies[0].err, "NOPERM"), isRefusal(replies[1].err, "NOPERM"):
+			j.warn(fmt.Sprintf("%sthe source may not read all of database %d", sameClusterQuestion, db))
+			return nil
+		case isLastLook:
+			return nil
+		}
+		time.Sleep(markerPollInterval)
 	}
-	return nil
 }

@@ -1,6 +1,11 @@
 package rediscopy
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
 
 func TestCopyOntoItselfIsRefused(t *testing.T) {
 	server := startRedis(t)
@@ -24,6 +29,22 @@ func TestCopyWithinOneClusterIsRefused(t *testing.T) {
 			expectReply(t, job.Source, "SELECT 3; DBSIZE", "0")
 		})
 	}
+}
+
+func TestLaggingSourceOfTheSameClusterIsRefused(t *testing.T) {
+	records := newStore(t)
+	misses := 2
+	hideMarker := func(b []byte) []byte {
+		if misses == 0 || !bytes.Contains(b, []byte(markerPrefix)) {
+			return b
+		}
+		misses--
+		return bytes.ReplaceAll(b, []byte("marker"), []byte("hidden"))
+	}
+	source := NewConn(rewritingLink{serveStore(t, records).nc, hideMarker}, "follower", testutil.Timeout)
+	job := Job{Source: source, Target: serveStore(t, records), MaxSourceLag: testutil.Timeout}
+	execute(t, job.Source, "SET login x")
+	expectError(t, "the same cluster", job.Copy)
 }
 
 func TestUsersWhoCannotUseTheMarkerCopyWithAWarning(t *testing.T) {
