@@ -3,6 +3,7 @@ package rediscopy
 import (
 	"bytes"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -173,5 +174,24 @@ func TestValueWithUnknownFlagsIsNotRead(t *testing.T) {
 	payload, _, err := direct.parseValue([]reply{{isNull: true}, {text: "payload"}})
 	if err != nil || !payload.isNull {
 		t.Errorf("a key that was created after DC.FLAGS gave %+v and %v, want a missing key", payload, err)
+	}
+}
+
+func TestKeyWithForbiddenFlagsFailsTheCopy(t *testing.T) {
+	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+	execute(t, job.Source, "DC.SET login 0 x 1; DC.SET other 0 y 1")
+	logInWith(t, job.Source, "~login +@all")
+	expectProblems(t, job.Copy, "NOPERM")
+	expectReply(t, job.Target, "KEYS *", "[login]")
+}
+
+// Access rules may limit a client to the job's databases, and a node logs each refusal.
+func TestCheckForFlagsUsesOnlyTheJobsDatabase(t *testing.T) {
+	job := Job{Source: startDistcache(t), Target: startDistcache(t), Databases: []int{2}, TargetDatabase: new(3)}
+	testutil.OK(t, job.Check())
+	for c, want := range map[*Conn]string{job.Source: " db=2 ", job.Target: " db=3 "} {
+		if got := ask(t, c, "CLIENT INFO"); !strings.Contains(got, want) {
+			t.Errorf("the connection is %q, want%s", got, want)
+		}
 	}
 }
