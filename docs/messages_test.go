@@ -30,7 +30,7 @@ import (
 // other programs and earlier releases.
 var notMessages = []string{
 	"dc_admin ", "dc_client ", "dc_server ", "dc_test ", "docker ", "go ", "kubectl ", "make ", "perf ", "php ",
-	"podman ", "sudo ", "systemctl ", "helm ", "DISTCACHE_", "SIM_",
+	"podman ", "sudo ", "systemctl ", "helm ", "DISTCACHE_", "SIM_", "DC.SET ",
 	"appendfsync always", "bind … ssl crt",
 	"child pid … exit signal",                        // Apache httpd
 	"node.json is not readable as a node's identity", // version 0.1.0
