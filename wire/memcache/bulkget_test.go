@@ -29,12 +29,13 @@ type pageCache struct {
 	values []string // the response for each key, without END
 }
 
-// newPageCache returns a pageCache with the given number of values, which have size bytes each.
-func newPageCache(t *testing.T, keys, size int) *pageCache {
+// newPageCache returns a pageCache with the given number of values in database db. Each has size bytes.
+func newPageCache(t *testing.T, db uint8, keys, size int) *pageCache {
 	p := &pageCache{store: fronttest.NewRemote(t), memory: budget.New(40 << 20), get: "get"}
 	for i := range keys {
 		key, value := fmt.Sprint("k", i), fmt.Sprintf("%-*d", size, i)
-		_, err := p.store.Keyspace.Put(t.Context(), []byte(key), wire.Record{Value: []byte(value)}, wire.Condition{})
+		part := wire.Part{Do: wire.DoStore, DB: db, Key: []byte(key), Record: wire.Record{Value: []byte(value)}}
+		_, err := p.store.Keyspace.Commit(t.Context(), []wire.Part{part})
 		testutil.OK(t, err)
 		p.get += " " + key
 		p.values = append(p.values, fmt.Sprintf("VALUE %s 0 %d\r\n%s\r\n", key, size, value))
@@ -44,7 +45,7 @@ func newPageCache(t *testing.T, keys, size int) *pageCache {
 	p.server, err = memcache.New(memcache.Config{Store: p.store})
 	testutil.OK(t, err)
 	serve.SetBudget(p.server.Server, p.memory)
-	p.client = fronttest.Host(t, p.server)()
+	p.client = fronttest.Host(t, fronttest.InDatabase(p.server, db))()
 	return p
 }
 
@@ -69,8 +70,8 @@ func TestBulkGetRequests(t *testing.T) {
 		{keys: 600, size: 200, requests: 3},
 		{keys: 25, size: 100_000, requests: 3},
 	} {
-		testutil.RunBubble(t, fmt.Sprint(c.keys, " keys"), func(t *testing.T) {
-			p := newPageCache(t, c.keys, c.size)
+		runInEachDatabase(t, fmt.Sprint(c.keys, " keys"), func(t *testing.T, db uint8) {
+			p := newPageCache(t, db, c.keys, c.size)
 			p.store.Before = func(bool) error {
 				if n := p.server.Stats().InFlight; n != 1 {
 					t.Errorf("the server has %d requests in flight, want 1", n)
@@ -91,8 +92,8 @@ func TestBulkGetRequests(t *testing.T) {
 
 // TestGetSharesAReadWithEarlierCommands checks that the keys of a get join the group of an unfinished command.
 func TestGetSharesAReadWithEarlierCommands(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		p := newPageCache(t, 10, 10)
+	eachDatabase(t, func(t *testing.T, db uint8) {
+		p := newPageCache(t, db, 10, 10)
 		p.client.Send("get missing\r\n" + p.get)
 		p.client.Want("END\r\n")
 		p.wantAll()
@@ -104,9 +105,9 @@ func TestGetSharesAReadWithEarlierCommands(t *testing.T) {
 
 // TestRepeatedKeyIsReadOnce checks that a get does not fetch a value once for each mention of its key.
 func TestRepeatedKeyIsReadOnce(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, db uint8) {
 		const size = 1000
-		p := newPageCache(t, 1, size)
+		p := newPageCache(t, db, 1, size)
 		meter := fronttest.MeterReads(p.store)
 		p.client.Send("get" + strings.Repeat(" k0", 10) + "\r\n")
 		p.client.Want(strings.Repeat(p.values[0], 10) + "END\r\n")
@@ -123,10 +124,10 @@ func TestBulkGetMatchesSingleKeys(t *testing.T) {
 		{Value: make([]byte, wire.MaxValue)}, {Value: make([]byte, store.MaxRead+1)},
 		{Value: make([]byte, 400_000), Type: wire.TypeList}}
 	for seed := range uint64(testutil.Times(3, 100)) {
-		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
+		runInEachDatabase(t, fmt.Sprint("seed ", seed), func(t *testing.T, db uint8) {
 			remote, rng := fronttest.NewRemote(t), rand.New(rand.NewPCG(seed, 0))
 			for i, r := range slices.Repeat(records, 2) {
-				part := wire.Part{Do: wire.DoStore, Key: fmt.Append(nil, i), Record: r}
+				part := wire.Part{Do: wire.DoStore, DB: db, Key: fmt.Append(nil, i), Record: r}
 				_, err := remote.Keyspace.Commit(t.Context(), []wire.Part{part})
 				testutil.OK(t, err)
 			}
@@ -136,7 +137,7 @@ func TestBulkGetMatchesSingleKeys(t *testing.T) {
 				line += fmt.Sprint(" ", others[i])
 			}
 			run := func(s store.Records) string {
-				c := connect(t, s)
+				c := connect(t, s, db)
 				c.Send(line + "\r\nquit\r\n")
 				return c.Rest()
 			}
@@ -150,8 +151,8 @@ func TestBulkGetMatchesSingleKeys(t *testing.T) {
 
 // TestGatOfSeveralKeysWrites checks that a gat is not taken for a plain read.
 func TestGatOfSeveralKeysWrites(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		p := newPageCache(t, 2, 10)
+	eachDatabase(t, func(t *testing.T, db uint8) {
+		p := newPageCache(t, db, 2, 10)
 		p.client.Send("gat 600 k0 k1\r\nmg k1 t\r\n")
 		p.wantAll()
 		p.client.Want("HD t600\r\n")
@@ -162,8 +163,8 @@ func TestGatOfSeveralKeysWrites(t *testing.T) {
 // memory, and that it keeps no memory.
 func TestBulkGetWithoutMemory(t *testing.T) {
 	for _, free := range []int{0, 150_000, 1 << 20} {
-		testutil.RunBubble(t, fmt.Sprint(free, " bytes are free"), func(t *testing.T) {
-			p := newPageCache(t, 20, 10_000)
+		runInEachDatabase(t, fmt.Sprint(free, " bytes are free"), func(t *testing.T, db uint8) {
+			p := newPageCache(t, db, 20, 10_000)
 			work := p.memory.Work
 			testutil.OK(t, work.Take(t.Context(), work.Limit()-free))
 			p.client.Send(p.get)
@@ -190,8 +191,8 @@ func TestBulkGetWithoutMemory(t *testing.T) {
 // TestRefusedBulkGet checks that the keys of a refused request are read individually.
 func TestRefusedBulkGet(t *testing.T) {
 	for _, refusal := range []error{wire.Denied, budget.ErrBusy} {
-		testutil.RunBubble(t, refusal.Error(), func(t *testing.T) {
-			p := newPageCache(t, 300, 10)
+		runInEachDatabase(t, refusal.Error(), func(t *testing.T, db uint8) {
+			p := newPageCache(t, db, 300, 10)
 			p.store.Before = func(bool) error {
 				if p.store.Requests.Load() == 2 {
 					return refusal
@@ -216,8 +217,8 @@ func TestFailedBulkGet(t *testing.T) {
 		"timeout": func() error { time.Sleep(20 * time.Second); return context.DeadlineExceeded },
 	} {
 		for succeeding := range 2 {
-			testutil.RunBubble(t, fmt.Sprint(name, " after ", succeeding), func(t *testing.T) {
-				p := newPageCache(t, 3*keysPerRequest, 10)
+			runInEachDatabase(t, fmt.Sprint(name, " after ", succeeding), func(t *testing.T, db uint8) {
+				p := newPageCache(t, db, 3*keysPerRequest, 10)
 				p.store.Before = func(bool) error {
 					if p.store.Requests.Load() > int64(succeeding) {
 						return fail()

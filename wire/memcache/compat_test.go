@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestLikeMemcached checks that the server's responses match the responses recorded from a real memcached.
+// TestLikeMemcached checks that the server's responses match the responses recorded from a real memcached, in
+// database 0 and in another database.
 func TestLikeMemcached(t *testing.T) {
 	codecs := map[string]fronttest.Codec{
 		"text": fronttest.Text{}, "meta": fronttest.Text{}, "binary": fronttest.Binary{},
@@ -29,11 +30,13 @@ func likeMemcached(t *testing.T, file string, codec fronttest.Codec) {
 	t.Cleanup(func() { m.Close() })
 	var ours []fronttest.Partner
 	for i, s := range fronttest.Wrap(m) {
-		_, addr := startAt(t, memcache.Config{AllowFlush: true, Store: s}, "unix")
-		if i == 0 {
-			ours = append(ours, fronttest.Memcached(addr, codec, true))
+		for _, db := range databases {
+			_, addr := startAt(t, memcache.Config{AllowFlush: true, Store: s}, "unix", db)
+			if i == 0 && db == 0 {
+				ours = append(ours, fronttest.Memcached(addr, codec, true))
+			}
+			ours = append(ours, fronttest.Memcached(addr, codec, false))
 		}
-		ours = append(ours, fronttest.Memcached(addr, codec, false))
 	}
 	var theirs fronttest.Partner
 	if fronttest.Recording() {

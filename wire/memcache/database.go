@@ -24,9 +24,12 @@ func (s *Server) ServeDatabase(l net.Listener, db uint8) error {
 		l.Close()
 		return fmt.Errorf("memcache: the store has no database %d", db)
 	}
-	return serve.ServeSessions(s.Server, l, func(c *serve.Conn) serve.Session {
-		return &handler{server: s, conn: c, db: db}
-	})
+	return serve.ServeSessions(s.Server, l, s.openIn(db))
+}
+
+// openIn returns a function that creates the handler for a new connection to the database db.
+func (s *Server) openIn(db uint8) func(*serve.Conn) serve.Session {
+	return func(c *serve.Conn) serve.Session { return &handler{server: s, conn: c, db: db} }
 }
 
 // isPlainGet reports whether the command only reads a record with its value.

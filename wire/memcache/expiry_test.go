@@ -19,7 +19,7 @@ func (wideRemote) CheckWide(context.Context) error { return nil }
 
 // TestSlowWriteKeepsItsDeadline checks that an expiry that is given as a Unix time does not move if the store is slow.
 func TestSlowWriteKeepsItsDeadline(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, db uint8) {
 		s := fronttest.NewRemote(t)
 		s.Before = func(bool) error {
 			time.Sleep(300 * time.Millisecond)
@@ -27,7 +27,7 @@ func TestSlowWriteKeepsItsDeadline(t *testing.T) {
 		}
 		srv, err := memcache.New(memcache.Config{Store: wideRemote{s}, MaxValue: 1024})
 		testutil.OK(t, err)
-		c, deadline := fronttest.Host(t, srv)(), time.Now().Add(time.Hour).Unix()
+		c, deadline := fronttest.Host(t, fronttest.InDatabase(srv, db))(), time.Now().Add(time.Hour).Unix()
 		for _, step := range []struct{ request, response string }{
 			{"set k 0 %d 1\r\n1", "STORED"},
 			{"replace k 0 %d 1\r\n1", "STORED"},
@@ -40,7 +40,7 @@ func TestSlowWriteKeepsItsDeadline(t *testing.T) {
 			deadline++
 			c.Send(fmt.Sprintf(step.request+"\r\n", deadline))
 			c.Want(step.response + "\r\n")
-			records, err := s.Keyspace.Read(t.Context(), []store.Name{{Key: "k"}}, store.Roots)
+			records, err := s.Keyspace.Read(t.Context(), []store.Name{{DB: db, Key: "k"}}, store.Roots)
 			if testutil.OK(t, err); records[0].ExpiresAt != 1000*deadline {
 				t.Errorf("%q: the deadline has moved by %d ms", step.request, records[0].ExpiresAt-1000*deadline)
 			}

@@ -14,37 +14,41 @@ import (
 )
 
 // responses sends the given input bytes to a new server with an empty store, and returns the server's responses. The
-// parameter piece is the number of bytes sent at a time.
-func responses(t *testing.T, in []byte, piece int) []byte {
+// parameter piece is the number of bytes sent at a time, and db is the client's database.
+func responses(t *testing.T, in []byte, piece int, db uint8) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
 	s, err := memcache.New(memcache.Config{Store: m, AllowFlush: true})
 	testutil.OK(t, err)
 	defer s.Close()
-	return fronttest.Answers(s, in, piece)
+	return fronttest.Answers(memcache.DatabaseConns{Server: s, DB: db}, in, piece)
 }
 
 var digits = regexp.MustCompile(`\d+`)
 
-// checkChunkingIndependent checks that a server's responses do not depend on how its input is split. It sends the input
-// once in a single chunk and once in chunks of piece+1 bytes. It returns the responses from the first run.
+// checkChunkingIndependent checks that a server's responses do not depend on how its input is split, nor on the
+// database. It sends the input once in a single chunk, and to each database in chunks of piece+1 bytes. It returns the
+// responses from the first run.
 func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
 		t.Skip() // Skip long inputs. The response to an overlong line may depend on how the line is split into chunks.
 	}
-	whole := responses(t, in, len(in)+1)
-	pieces := responses(t, in, int(piece)+1)
-	if bytes.Contains(bytes.ToLower(in), []byte("stat")) || bytes.IndexByte(in, 0x10) >= 0 {
-		return whole // Do not compare the responses to a stats request, because statistics differ between runs.
-	}
-	// Ignore digits, because times and versions also differ between runs.
-	same := bytes.Equal(digits.ReplaceAll(whole, nil), digits.ReplaceAll(pieces, nil))
-	if in[0] == 0x80 {
-		read := func(b []byte) string { return fronttest.Binary{}.Answer(b, new(fronttest.Versions)) }
-		same = read(whole) == read(pieces)
-	}
-	if !same {
-		t.Errorf("responses to %q differ\nin chunks of %d bytes:\n%q\nunsplit:\n%q", in, int(piece)+1, pieces, whole)
+	whole := responses(t, in, len(in)+1, 0)
+	for _, db := range databases {
+		pieces := responses(t, in, int(piece)+1, db)
+		if bytes.Contains(bytes.ToLower(in), []byte("stat")) || bytes.IndexByte(in, 0x10) >= 0 {
+			continue // Do not compare the responses to a stats request, because statistics differ between runs.
+		}
+		// Ignore digits, because times and versions also differ between runs.
+		same := bytes.Equal(digits.ReplaceAll(whole, nil), digits.ReplaceAll(pieces, nil))
+		if in[0] == 0x80 {
+			read := func(b []byte) string { return fronttest.Binary{}.Answer(b, new(fronttest.Versions)) }
+			same = read(whole) == read(pieces)
+		}
+		if !same {
+			t.Errorf("responses to %q differ\nin chunks of %d bytes in database %d:\n%q\nunsplit:\n%q", in,
+				int(piece)+1, db, pieces, whole)
+		}
 	}
 	return whole
 }

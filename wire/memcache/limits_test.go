@@ -51,26 +51,32 @@ func TestLargeResponsesReadLate(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	for _, as := range fronttest.Wrap(m) {
-		s, addr := start(t, memcache.Config{Store: as, Limits: memcache.Limits{MaxUntaken: 8 << 20}})
-		fronttest.Dial(t, addr)
-		p := fronttest.Dial(t, addr)
-		const many = 20
-		value := strings.Repeat("x", 1<<20)
-		for k := range many {
-			p.Send(fmt.Sprintf("set %d 0 0 %d\r\n%s\r\n", k, len(value), value))
-			p.Want("STORED\r\n")
+		for _, db := range databases {
+			readLate(t, as, db)
 		}
-		p.Send(strings.Repeat("get x\r\n", 400))
-		p.Want(strings.Repeat("END\r\n", 400))
-		get, want := "get", ""
-		for k := range many {
-			get += fmt.Sprint(" ", k)
-			want += fmt.Sprintf("VALUE %d 0 %d\r\n%s\r\n", k, len(value), value)
-		}
-		p.Send(get + "\r\n")
-		testutil.Eventually(t, "responses are buffered", func() bool { return s.Stats().Untaken > 4<<20 })
-		p.Want(want + "END\r\n")
 	}
+}
+
+func readLate(t *testing.T, as store.Records, db uint8) {
+	s, addr := startAt(t, memcache.Config{Store: as, Limits: memcache.Limits{MaxUntaken: 8 << 20}}, "tcp", db)
+	fronttest.Dial(t, addr)
+	p := fronttest.Dial(t, addr)
+	const many = 20
+	value := strings.Repeat("x", 1<<20)
+	for k := range many {
+		p.Send(fmt.Sprintf("set %d 0 0 %d\r\n%s\r\n", k, len(value), value))
+		p.Want("STORED\r\n")
+	}
+	p.Send(strings.Repeat("get x\r\n", 400))
+	p.Want(strings.Repeat("END\r\n", 400))
+	get, want := "get", ""
+	for k := range many {
+		get += fmt.Sprint(" ", k)
+		want += fmt.Sprintf("VALUE %d 0 %d\r\n%s\r\n", k, len(value), value)
+	}
+	p.Send(get + "\r\n")
+	testutil.Eventually(t, "responses are buffered", func() bool { return s.Stats().Untaken > 4<<20 })
+	p.Want(want + "END\r\n")
 }
 
 // TestLongGets checks that every text command that reads several keys accepts a line that needs many reads.

@@ -34,7 +34,7 @@ func TestLimitOfAGetLine(t *testing.T) {
 		{"gat -1", 3 * limit, longGetLine},
 	} {
 		testutil.RunBubble(t, fmt.Sprint(c.command, " ", c.size), func(t *testing.T) {
-			client := connect(t, fronttest.NewRemote(t))
+			client := connect(t, fronttest.NewRemote(t), 0)
 			line := padded(c.command, c.size) + "\r\n"
 			go client.Write([]byte("set a 0 0 1\r\nA\r\n" + line + line + "get a\r\n"))
 			client.Want("STORED\r\n" + c.want + c.want + value)
@@ -48,7 +48,7 @@ func TestLimitOfOtherLines(t *testing.T) {
 	const limit = 2048
 	for _, command := range []string{"set", "delete", "touch", "mg", "ms", "getx", "GET", ""} {
 		testutil.RunBubble(t, command, func(t *testing.T) {
-			client := connect(t, fronttest.NewRemote(t))
+			client := connect(t, fronttest.NewRemote(t), 0)
 			client.Send("set a 0 0 1 noreply\r\nA\r\nget b\r\n" + padded(command, limit+1))
 			client.Want("END\r\n" + longLine)
 			if rest := client.Rest(); rest != "" {
@@ -57,7 +57,7 @@ func TestLimitOfOtherLines(t *testing.T) {
 		})
 	}
 	testutil.RunBubble(t, "at the limit", func(t *testing.T) {
-		client := connect(t, fronttest.NewRemote(t))
+		client := connect(t, fronttest.NewRemote(t), 0)
 		client.Send("mn\r\n" + padded("delete", limit) + "\r")
 		client.Want("MN\r\n")
 		client.Send("\n")

@@ -15,10 +15,12 @@ import (
 func TestMemccapable(t *testing.T) {
 	testutil.LargeButRaced(t)
 	testutil.Needs(t, "memccapable")
-	_, addr := start(t, memcache.Config{AllowFlush: true})
-	host, port, _ := net.SplitHostPort(addr)
-	out, err := exec.CommandContext(t.Context(), "memccapable", "-h", host, "-p", port, "-v").CombinedOutput()
-	if n := strings.Count(string(out), "[pass]"); err != nil || n != 54 {
-		t.Errorf("memccapable passed %d tests, want 54 (error: %v):\n%s", n, err, out)
+	for _, db := range databases {
+		_, addr := startAt(t, memcache.Config{AllowFlush: true}, "tcp", db)
+		host, port, _ := net.SplitHostPort(addr)
+		out, err := exec.CommandContext(t.Context(), "memccapable", "-h", host, "-p", port, "-v").CombinedOutput()
+		if n := strings.Count(string(out), "[pass]"); err != nil || n != 54 {
+			t.Errorf("database %d: memccapable passed %d tests, want 54 (error: %v):\n%s", db, n, err, out)
+		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/daemon"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/memnet"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/wire"
@@ -31,8 +32,9 @@ type protocol interface {
 	do(request) response
 }
 
-// connect serves s over all protocols until the test ends, and returns one client per protocol.
-func connect(t *testing.T, s store.Records) []*testClient {
+// connect serves s over all protocols until the test ends, and returns one client per protocol that can use the
+// database db.
+func connect(t *testing.T, s store.Records, db uint8) []*testClient {
 	opts, _, err := parseFlags("-memcached", "IP:1", "-redis", "IP:2", "-sessiond", "UDP:3", "-sessiond-remove")
 	testutil.OK(t, err)
 	servers := New(opts, new(daemon.Service))
@@ -54,17 +56,33 @@ func connect(t *testing.T, s store.Records) []*testClient {
 	resp2 := redisClient{t, workload.NewConn(pipe(servers.redis), testutil.Timeout)}
 	resp3 := redisClient{t, workload.NewConn(pipe(servers.redis), testutil.Timeout)}
 	resp3.call("HELLO", "3")
+	resp2.call("SELECT", fmt.Sprint(db))
+	resp3.call("SELECT", fmt.Sprint(db))
 
-	return []*testClient{
-		{name: "class 1", protocol: &recordClient{t, own, make(map[string]uint64)}},
-		{name: "memcached text", protocol: &textClient{pipe(servers.memcached), make(map[string]string)}},
-		{name: "memcached meta", protocol: &metaClient{pipe(servers.memcached), make(map[string]string)}},
-		{name: "memcached binary", protocol: &binaryClient{pipe(servers.memcached), make(map[string]uint64)}},
+	network := new(memnet.Network)
+	l, err := network.Listen("127.0.0.1:0")
+	testutil.OK(t, err)
+	testutil.Serve(t, l, fronttest.InDatabase(servers.memcached, db))
+	memcached := func() fronttest.Client {
+		nc, err := network.Dial(t.Context(), l.Addr().String())
+		testutil.OK(t, err)
+		t.Cleanup(func() { nc.Close() })
+		return fronttest.Client{TB: t, Conn: nc}
+	}
+
+	clients := []*testClient{
+		{name: "memcached text", protocol: &textClient{memcached(), make(map[string]string)}},
+		{name: "memcached meta", protocol: &metaClient{memcached(), make(map[string]string)}},
+		{name: "memcached binary", protocol: &binaryClient{memcached(), make(map[string]uint64)}},
 		{name: "RESP2", protocol: resp2, redis: true},
 		{name: "RESP3", protocol: resp3, redis: true},
 		{name: "class 0", protocol: sessionClient{t, own}, sessions: true},
 		{name: "stunnel", protocol: stunnelClient{t, servers.sessiond}, sessions: true, silent: true},
 	}
+	if db == 0 {
+		clients = append(clients, &testClient{name: "class 1", protocol: &recordClient{t, own, map[string]uint64{}}})
+	}
+	return clients
 }
 
 // recordClient is a test client that uses the general key-value operations of distcache's own protocol.

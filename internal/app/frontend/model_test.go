@@ -153,10 +153,11 @@ func randomRequest(rng *rand.Rand, f *testClient, key string) request {
 	return r
 }
 
-// compareWithModel sends random requests for a few keys to s over all protocols, and checks each response against the
-// model. Set FRONTEND_SEED to replay one sequence. If wait is not nil, it must advance the clock by three seconds.
-func compareWithModel(t *testing.T, s store.Records, sequences int, wait func()) {
-	fronts := connect(t, s)
+// compareWithModel sends random requests for a few keys to database db of s over all protocols, and checks each
+// response against the model. Set FRONTEND_SEED to replay one sequence. If wait is not nil, it must advance the clock
+// by three seconds.
+func compareWithModel(t *testing.T, s store.Records, db uint8, sequences int, wait func()) {
+	fronts := connect(t, s, db)
 	first := uint64(1)
 	if text := os.Getenv("FRONTEND_SEED"); text != "" {
 		var err error
@@ -193,18 +194,24 @@ func compareWithModel(t *testing.T, s store.Records, sequences int, wait func())
 // TestProtocolsMatchModel checks that a request has the same effect in every protocol, and that clients of each
 // protocol see the writes made through the others.
 func TestProtocolsMatchModel(t *testing.T) {
+	for _, db := range []uint8{0, 5} {
+		t.Run(fmt.Sprint("database ", db), func(t *testing.T) { protocolsMatchModel(t, db) })
+	}
+}
+
+func protocolsMatchModel(t *testing.T, db uint8) {
 	t.Run("memory", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
 			t.Cleanup(func() { m.Close() })
 			// Advance the clock in steps of 3 s, so that it never lands exactly on the end of a 10 s TTL.
-			compareWithModel(t, m, 50, func() { time.Sleep(3 * time.Second) })
+			compareWithModel(t, m, db, 50, func() { time.Sleep(3 * time.Second) })
 		})
 	})
 	t.Run("raftstore", func(t *testing.T) {
 		s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1"})
 		testutil.OK(t, err)
 		t.Cleanup(func() { s.Close() })
-		compareWithModel(t, s, 5, nil)
+		compareWithModel(t, s, db, 5, nil)
 	})
 }
