@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/core/symptom"
@@ -40,19 +41,26 @@ func TestServeDatabaseRefuses(t *testing.T) {
 	}
 }
 
+// nonBlocking renames the interface, because an embedded field would hide its method of the same name.
+type nonBlocking = store.NonBlocking
+
 // TestDatabasesAreSeparate checks that the listeners of one server have separate keys, in each kind of store, and that
 // flush_all empties only the database of its listener.
 func TestDatabasesAreSeparate(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		t.Cleanup(func() { m.Close() })
-		for _, as := range append(fronttest.Wrap(m), fronttest.Narrow(m), fronttest.NewRemote(t)) {
+		narrowInMemory := struct {
+			store.Keyspace
+			nonBlocking
+		}{m, m}
+		for _, as := range append(fronttest.Wrap(m), fronttest.Narrow(m), narrowInMemory, fronttest.NewRemote(t)) {
 			s, err := memcache.New(memcache.Config{Store: as, AllowFlush: true})
 			testutil.OK(t, err)
 			var clients []fronttest.Client
 			for db := range uint8(wire.Databases) {
 				c := fronttest.Host(t, fronttest.InDatabase(s, db))()
-				c.Send(fmt.Sprintf("add k %d 0 1\r\nv\r\n", db))
+				c.Send(fmt.Sprintf("set k %d 0 1\r\nv\r\n", db))
 				c.Want("STORED\r\n")
 				clients = append(clients, c)
 			}
@@ -201,6 +209,101 @@ func TestGetWaitsForMemory(t *testing.T) {
 			synctest.Wait()
 			if n := work.Used(); n != 0 {
 				t.Errorf("%d bytes of the budget are in use afterwards", n)
+			}
+		}
+	})
+}
+
+// A localReader is a store whose reads never block, like a node that is the only voter.
+type localReader struct{ *fronttest.Remote }
+
+func (localReader) NonBlocking(op store.Op) bool { return op.Reads() }
+
+// TestNonBlockingGet checks that a get that cannot block does not become a background request, unless it must wait for
+// an earlier write or for memory.
+func TestNonBlockingGet(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		remote, memory := fronttest.NewRemote(t), budget.New(40<<20)
+		s, err := memcache.New(memcache.Config{Store: localReader{remote}})
+		testutil.OK(t, err)
+		serve.SetBudget(s.Server, memory)
+		c, value := fronttest.Host(t, fronttest.InDatabase(s, otherDB))(), strings.Repeat("v", 100_000)
+		found := "VALUE k 0 100000\r\n" + value + "\r\nEND\r\n"
+		c.Send("set k 0 0 100000\r\n" + value + "\r\nappend k 0 0 0\r\n\r\nget k\r\n")
+		c.Want("STORED\r\nSTORED\r\n" + found)
+
+		testutil.OK(t, memory.Work.Take(t.Context(), memory.Work.Limit()))
+		c.Send("get k\r\n")
+		synctest.Wait()
+		memory.Work.Give(memory.Work.Limit())
+		c.Want(found)
+
+		synctest.Wait()
+		remote.Before = func(bool) error {
+			if n := s.Stats().InFlight; n != 0 {
+				t.Errorf("the server has %d background requests, want none", n)
+			}
+			return nil
+		}
+		c.Send("get k\r\n")
+		c.Want(found)
+		synctest.Wait()
+		if n := memory.Work.Used(); n != 0 {
+			t.Errorf("%d bytes of the budget are in use afterwards", n)
+		}
+	})
+}
+
+// TestConcurrentGetsShareReads has many rounds, because the scheduler decides which gets share a read.
+func TestConcurrentGetsShareReads(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const rounds, connections = 50, 32
+		p := newPageCache(t, otherDB, connections, 10)
+		dial := fronttest.Host(t, fronttest.InDatabase(p.server, otherDB))
+		var clients []fronttest.Client
+		for range connections {
+			clients = append(clients, dial())
+		}
+		for range rounds {
+			for i, c := range clients {
+				c.Send(fmt.Sprintf("get k%d\r\n", i))
+			}
+			for i, c := range clients {
+				c.Want(p.values[i] + "END\r\n")
+			}
+		}
+		if n := p.store.Requests.Load(); n >= rounds*connections {
+			t.Errorf("%d gets took %d reads", rounds*connections, n)
+		}
+	})
+}
+
+// A commitSpy is an in-memory store that records its commits.
+type commitSpy struct {
+	*store.Memory
+	commits []string
+}
+
+func (s *commitSpy) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	for _, p := range parts {
+		p.Version = 0 // A transaction gives its records provisional versions, which the store ignores.
+		s.commits = append(s.commits, fmt.Sprintf("%+v", p))
+	}
+	return s.Memory.Commit(ctx, parts)
+}
+
+// TestSetInMemoryMatchesItsTransaction checks that the shortcut for an in-memory store commits the same record and
+// notifications as a transaction. A server's first set is a transaction, because it must probe the store.
+func TestSetInMemoryMatchesItsTransaction(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, expiry := range []int64{0, 60, time.Now().Add(time.Hour).Unix()} {
+			s := &commitSpy{Memory: store.NewMemory(0)}
+			defer s.Close()
+			c := connect(t, s, otherDB)
+			c.Send(strings.Repeat(fmt.Sprintf("set k 7 %d 1\r\nv\r\n", expiry), 2))
+			c.Want("STORED\r\nSTORED\r\n")
+			if first, second := s.commits[0], s.commits[1]; first != second {
+				t.Errorf("the transaction has committed\n%s\nand the shortcut\n%s", first, second)
 			}
 		}
 	})

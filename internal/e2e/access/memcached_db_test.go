@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/raftstore"
 )
 
 // memcachedIn returns a copy of e whose memcached listeners serve the database db.
@@ -47,5 +48,27 @@ func TestMemcachedRulesGoByTheListenersDatabase(t *testing.T) {
 			}
 		}
 		expect(t, "get after flush_all", blog.memcachedText("get s"), "END")
+	})
+}
+
+// TestMemcachedFlushPermissionGoesByTheListenersDatabase also checks that flush_all keeps the Redis functions.
+func TestMemcachedFlushPermissionGoesByTheListenersDatabase(t *testing.T) {
+	eachRoute(t, func(t *testing.T, via route) {
+		s := newRuledSite(t, 1)
+		s.noFlush = true
+		s.limit(0, raftstore.Limit{AllowFlush: true})
+		s.limit(3, raftstore.Limit{AllowFlush: true})
+		s.fill(0)
+		root := via(s, "root")
+		caller := newWalker(root, 1) // This loads the function "get", which returns the key s.
+		root.connect("SELECT 1", "SET s 1", "SELECT 3", "SET s 1")
+		for db, want := range map[uint8]string{0: "OK", 1: "CLIENT_ERROR flush_all not allowed", 3: "OK"} {
+			e := root.memcachedIn(db)
+			expect(t, "flush_all", e.memcachedText("flush_all"), want)
+			if isEmpty := e.memcachedText("get s") == "END"; isEmpty != (want == "OK") {
+				t.Errorf("database %d is empty: %v", db, isEmpty)
+			}
+		}
+		caller.want("FCALL_RO get 0", "1")
 	})
 }
