@@ -57,8 +57,9 @@ func (n *Node) Conflict() *Conflict {
 	return nil
 }
 
-// checkApplied returns an errConflict if a leader's request contradicts an entry that this node has committed.
-func (n *Node) checkApplied(from serverid.ID, command any) error {
+// checkApplied returns an errConflict if a leader's request contradicts an entry that this node has committed. The
+// parameter passed is the value of fsm.passed, which is behind the applied entry if the state is ahead of the log.
+func (n *Node) checkApplied(from serverid.ID, command any, passed position) error {
 	var term uint64
 	var base position // the entry that precedes the request's entries, or the snapshot's last entry
 	var entries []*raft.Log
@@ -79,14 +80,14 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 		return nil
 	}
 	_, isSnapshot := command.(*raft.InstallSnapshotRequest)
-	conflicts := base.index > 0 && applied.excludes(base)
+	conflicts := base.index > 0 && (applied.excludes(base) || passed.excludes(base))
 	if isSnapshot {
 		conflicts = conflicts || n.replaces(base, applied, committed)
 	}
 	last := base
 	for _, e := range entries {
 		last = position{e.Index, e.Term}
-		conflicts = conflicts || applied.excludes(last) || n.replaces(last, applied, committed)
+		conflicts = conflicts || applied.excludes(last) || passed.excludes(last) || n.replaces(last, applied, committed)
 	}
 	if conflicts {
 		n.noteConflict(from, term, applied.index)

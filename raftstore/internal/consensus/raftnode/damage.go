@@ -36,7 +36,7 @@ func (n *Node) onUnreadable(index uint64, cause error) (dispensable bool) {
 		n.unreadable.Store(e)
 		return true
 	}
-	if index > n.fsm.passed.Load() {
+	if index > n.fsm.passed.Load().index {
 		return false
 	}
 	if !missing || index > n.opts.Snapshots.Newest() {

@@ -57,14 +57,14 @@ type fsm struct {
 	// last caches the position of the state machine's last applied entry. The transport reads it here, because the
 	// transport must not block on the state machine.
 	last atomic.Pointer[position]
-	// passed is the index of the last entry that Raft has passed to the fsm, or skipped because of a snapshot.
-	passed atomic.Uint64
+	// passed is the position of the last entry that Raft has passed to the fsm, or skipped because of a snapshot.
+	passed atomic.Pointer[position]
 }
 
-// resume notes that Raft continues after a snapshot with the given index and configuration.
-func (f *fsm) resume(index uint64, members raft.Configuration) {
+// resume notes that Raft continues after a snapshot with the given last entry and configuration.
+func (f *fsm) resume(end position, members raft.Configuration) {
 	f.m.SetMembers(raft.EncodeConfiguration(members))
-	f.passed.Store(index)
+	f.passed.Store(&end)
 }
 
 // noteApplied copies the state machine's last applied index and term to f.last.
@@ -89,7 +89,7 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	defer f.noteApplied()
 	results := make([]any, len(ls))
 	for i, l := range ls {
-		f.passed.Store(l.Index)
+		f.passed.Store(&position{l.Index, l.Term})
 		switch l.Type {
 		case raft.LogCommand:
 			results[i] = f.Apply(l)
@@ -124,7 +124,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.noteApplied()
-	f.resume(received.Index, received.Members)
+	f.resume(position{received.Index, received.Term}, received.Members)
 	if err := f.log.DropConflicting(received.Index, received.Term); err != nil {
 		return err
 	}

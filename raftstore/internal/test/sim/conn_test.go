@@ -50,6 +50,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 		return len(b), c.out.writeSlowly(b, r.perPacket)
 	}
 	if r != nil && r.kinds&c.kindOf(b) != 0 && len(b) >= r.minBytes {
+		mustReset := r.resetsIf != nil && r.resetsIf()
 		f := c.port.f
 		f.mu.Lock()
 		delay = r.delay
@@ -59,7 +60,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 		if f.rng.Float64() < r.stalls {
 			delay += r.stall
 		}
-		if f.rng.Float64() < r.resets {
+		if f.rng.Float64() < r.resets || mustReset {
 			c.reset(syscall.ECONNRESET)
 			c.peer.reset(syscall.ECONNRESET)
 		}

@@ -41,6 +41,7 @@ var linkScenarios = map[string]func(s *sim, leader *simNode){
 	"busy-leaders":  (*sim).burdenEveryLeader,
 	"slow-follower": (*sim).expectCatchUp,
 	"trim-in-stall": (*sim).trimInStall,
+	"lost-reply":    (*sim).loseReplyAfterSnapshot,
 }
 
 func init() {

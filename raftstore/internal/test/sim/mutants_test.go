@@ -66,6 +66,7 @@ var mutants = []struct {
 	{"yields are forgotten", &mutant.ForgetYields, "busy-leaders", "", "circling leadership"},
 	{"fixed deadlines", &mutant.FixedDeadlines, "slow-follower", "", "left behind"},
 	{"a trim deletes the snapshot's last entry", &mutant.TrimSnapshotEntry, "trim-in-stall", "", "left behind"},
+	{"repeated entries are rejected", &mutant.RejectRepeated, "lost-reply", "", "left behind"},
 
 	{"proxies use any cluster", &mutant.AnyCluster, "emptied,stale,foreign", "", "stale read"},
 	{"claims are ignored", &mutant.IgnoreClaims, "emptied", "", "not rejoined"},

@@ -53,6 +53,8 @@ type rule struct {
 	stall    time.Duration
 	resets   float64 // fraction of messages that reset the connection
 	holds    bool    // if true, messages are held back until this fault ends
+	// resetsIf reports whether the next message resets the connection. It may be nil.
+	resetsIf func() bool
 	// perPacket is how long a connection takes to send simPacketBytes. It is 0 if the bandwidth is unlimited.
 	perPacket time.Duration
 }
