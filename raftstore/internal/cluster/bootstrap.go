@@ -367,8 +367,8 @@ func (o *Options) clusterListHash() string {
 // voter, bootstrap also persists its membership, before any write is acknowledged.
 func (m *Member) bootstrap(voters []raftnode.Member) error {
 	err := m.Raft.Bootstrap(voters)
-	if errors.Is(err, raftnode.ErrStopped) && m.Context.Err() != nil {
-		return context.Cause(m.Context)
+	if err != nil && m.Context.Err() != nil {
+		return context.Cause(m.Context) // Raft's own error does not wrap the disk error.
 	}
 	// Treat every error as fatal, even "the Raft log is not empty". No other node knows this server ID yet, so no other
 	// node can have bootstrapped this log.
