@@ -53,6 +53,10 @@ type auditTotals struct{ Items, Digest uint64 }
 // auditBatchBytes is the number of bytes that an audit reads from the state file between two pauses.
 const auditBatchBytes = 256 << 10
 
+// maxScanPause limits the pause after a batch. A batch that would need a longer pause has waited for the disk, and has
+// not used the CPU.
+const maxScanPause = time.Second
+
 // A scanProgress counts the items that a scan of the state file reads, and reports the totals to followScan.
 type scanProgress struct {
 	reports         io.Writer
@@ -101,6 +105,16 @@ func (m *Machine) abortAudit(why error) {
 // audit starts.
 func (a *Audit) Progress() (done, total uint64) { return a.done.Load(), a.total.Load() }
 
+// Started reports whether the machine has applied the log entry that starts the audit, or has aborted the audit.
+func (a *Audit) Started() bool {
+	select {
+	case <-a.started:
+		return true
+	default:
+		return false
+	}
+}
+
 // RunAudit waits until the log entry that starts audit a is applied, and then computes the digest of the state. It uses
 // at most half of one CPU.
 func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
@@ -142,7 +156,7 @@ func followScan(ctx context.Context, reports io.ReadCloser, done *atomic.Uint64)
 		done.Store(totals.Items)
 		// Pause so that the scan uses at most half of one CPU. The reading goroutine runs one batch ahead and so keeps
 		// working for part of the pause, which is why the pause is doubled.
-		boltfile.Pause(ctx, 2*time.Since(began))
+		boltfile.Pause(ctx, min(2*time.Since(began), maxScanPause))
 	}
 	return totals, ctx.Err()
 }

@@ -25,6 +25,9 @@ const (
 	markTimeout = 10 * time.Second
 	// stallTimeout is how long the node that coordinates a data verification waits for a member that makes no progress.
 	stallTimeout = 30 * time.Second
+	// slowDiskTimeout replaces stallTimeout for as long as the member responds that it is reading its state file.
+	// Reading deleted items does not count as progress, and can take minutes on a slow disk.
+	slowDiskTimeout = 10 * time.Minute
 )
 
 // A Verdict is the result of comparing one member's data with the other members' data.
@@ -69,6 +72,36 @@ type participant struct {
 	raftnode.Member
 	auditStatus
 	advanced time.Time // advanced is when the member last reported that it had hashed more of its data.
+	// seenReading is when the member last responded that it is reading its state file, with or without progress.
+	seenReading time.Time
+}
+
+// update records a status with which the member has responded.
+func (p *participant) update(status auditStatus) {
+	if status.Done != p.Done {
+		p.advanced = time.Now()
+	}
+	// A member of an older release shows that it has started only by its total, which is 0 without live items.
+	if status.Started || status.Total > 0 {
+		p.seenReading = time.Now()
+	}
+	p.auditStatus = status
+}
+
+// isRunning reports whether the coordinator is still waiting for the member's result.
+func (p *participant) isRunning() bool { return p.Error == "" && p.Result == nil }
+
+// checkStall gives up on the member by setting p.Error, if it has made no progress for too long.
+func (p *participant) checkStall() {
+	stalled := time.Since(p.advanced)
+	isReading := time.Since(p.seenReading) <= stallTimeout
+	switch {
+	case !p.isRunning():
+	case !isReading && stalled > stallTimeout:
+		p.Error = fmt.Sprintf("no progress for %v: the node is down or far behind", stallTimeout)
+	case stalled > slowDiskTimeout:
+		p.Error = fmt.Sprintf("no progress for %v: the node responds, but its disk is slow or hangs", slowDiskTimeout)
+	}
 }
 
 // Verify compares the data of all members at one Raft log index. It picks a random marker, and each member hashes its
@@ -131,20 +164,18 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 	percent := uint64(100)
 	for i := range parts {
 		p := &parts[i]
-		if p.Error != "" || p.Result != nil {
+		if !p.isRunning() {
 			continue
 		}
 		a, ok := answers[p.ID]
-		hasAdvanced := a.Audit.Done != p.Done || a.Audit.Result != nil || a.Audit.Error != ""
 		switch {
 		case ok && !bytes.Equal(a.Audit.Marker, marker):
 			p.Error = "the node restarted during the verification"
-		case ok && hasAdvanced:
-			p.auditStatus, p.advanced = a.Audit, time.Now()
-		case time.Since(p.advanced) > stallTimeout:
-			p.Error = fmt.Sprintf("no progress for %v: the node is down or far behind", stallTimeout)
+		case ok:
+			p.update(a.Audit)
 		}
-		if p.Error == "" && p.Result == nil {
+		p.checkStall()
+		if p.isRunning() {
 			running, percent = true, min(percent, 100*p.Done/max(p.Total, 1))
 		}
 	}
