@@ -158,7 +158,9 @@ func (c *call) SetResult(result []byte) bool {
 	for range r.Len(forward.MaxResultBytes) {
 		name, subcommand, _ := strings.Cut(r.Text(), "|")
 		e := nestedResult{c.s.table[name], wire.Status(r.Int(maxStatus)), r.Text(), r.Bool()}
-		if e.tableRow != nil && subcommand != "" {
+		if e.tableRow == nil {
+			e.tableRow = findUnsupported([][]byte{[]byte(name)})
+		} else if subcommand != "" {
 			e.tableRow = e.subcommands[subcommand]
 		}
 		if n := r.Int(maxCalls); e.tableRow != nil {
