@@ -120,7 +120,7 @@ func (cc *clientConn) setUser(args [][]byte) reply.Static {
 	return reply.OK
 }
 
-// delUser executes ACL DELUSER username [username ...].
+// delUser executes ACL DELUSER username [username ...]. As in Redis, it closes the users' connections.
 func (cc *clientConn) delUser(args [][]byte) reply.Static {
 	if slices.ContainsFunc(args[2:], func(arg []byte) bool { return string(arg) == defaultUser }) {
 		return reply.Error("The 'default' user cannot be removed")
@@ -134,7 +134,13 @@ func (cc *clientConn) delUser(args [][]byte) reply.Static {
 			gone++
 		}
 	}
-	cc.s.revokeSubscriptions()
+	for _, c := range cc.s.clients.all() {
+		var u *user
+		cc.s.clients.withLock(func() { u = c.user })
+		if u.perms.Load() == nil {
+			cc.kill(c)
+		}
+	}
 	return reply.Static(reply.AppendHeader(nil, ':', gone))
 }
 

@@ -3,6 +3,7 @@ package resp
 import (
 	"strings"
 
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
@@ -58,7 +59,7 @@ func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, reply
 }
 
 // clientKill executes CLIENT KILL addr and CLIENT KILL option value [option value ...]. It affects only the clients of
-// this server, which still get the replies to their commands in flight.
+// this server.
 func (cc *clientConn) clientKill(args [][]byte) reply.Static {
 	options := args[2:]
 	skipSelf := true
@@ -91,7 +92,7 @@ func (cc *clientConn) clientKill(args [][]byte) reply.Static {
 			selected = selected && filter(c)
 		}
 		if selected {
-			c.conn.End("")
+			cc.kill(c)
 			killed++
 		}
 	}
@@ -102,4 +103,15 @@ func (cc *clientConn) clientKill(args [][]byte) reply.Static {
 		return "-ERR No such client\r\n"
 	}
 	return reply.OK
+}
+
+// kill closes the connection of victim, which gets the replies to the commands that have started, and executes no other
+// command. If victim is cc itself, the commands that it has already sent are executed up to the current one, which may
+// be an EXEC.
+func (cc *clientConn) kill(victim *clientConn) {
+	if victim == cc {
+		cc.conn.End("")
+	} else {
+		serve.Revoke(victim.conn)
+	}
 }

@@ -61,6 +61,9 @@ func later(a, b time.Time) time.Time {
 
 // start marks the request as started. It returns false if the request must fail instead.
 func (call *Call) start() bool {
+	if IsRevoked(call.c) {
+		return false
+	}
 	if !call.c.waiting.Load() && call.ctx.start(&call.started) {
 		return true
 	}
@@ -179,7 +182,7 @@ func (p postponed) run() {
 func (c *Conn) Stopping() <-chan struct{} { return c.s.stopped }
 
 // Closing reports whether the server is shutting down, or [Conn.End] has been called.
-func (c *Conn) Closing() bool { return c.s.stopping.Load() || c.farewell.Load() != nil }
+func (c *Conn) Closing() bool { return c.s.stopping.Load() || IsEnded(c) }
 
 // HangUp closes the connection as a server does that stops: the responses that are ready are written, but the requests
 // that are still open get no response, and those that have not started never will. Call it only if none of the open

@@ -75,8 +75,9 @@ func (w *watch) interrupt() {
 	}
 }
 
-// Over reports whether the client has closed its side of the connection, or the server has stopped reading from it.
-func (c *Conn) Over() bool { return c.readDone.Load() || c.Gone() }
+// Over reports whether the client has closed its side of the connection, or the server has stopped reading from it. It
+// is true immediately after [Revoke], even if the reading goroutine has not noticed yet.
+func (c *Conn) Over() bool { return c.readDone.Load() || IsRevoked(c) || c.Gone() }
 
 // Gone reports whether the client has closed its side of the connection, or the connection is lost. It asks the kernel
 // too, because the reading goroutine may not have been scheduled since the client closed the connection.
