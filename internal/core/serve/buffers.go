@@ -6,8 +6,8 @@ import (
 	"github.com/distcache/distcache/internal/base/poison"
 )
 
-// These are the size classes of pooled buffers, in bytes. Buffers start at smallBuffer and grow as needed. Requests and
-// responses use separate pools.
+// These are the size classes of pooled buffers, in bytes. Buffers start small and grow as needed. Requests and responses
+// use separate pools. Most requests hold only a key, and thousands of them may be queued.
 //
 // Request buffers above maxPooledRequest are not pooled. Otherwise hundreds of small queued requests could each occupy
 // a large buffer, whose unused bytes Limits.MaxHeld does not count.
@@ -15,19 +15,20 @@ import (
 // Response buffers of largeResponse bytes or more have their own pool. They are reused only for responses that fill at
 // least half of the buffer.
 const (
-	smallBuffer      = 1 << 10
+	newRequestBytes  = 1 << 7
+	newResponseBytes = 1 << 10
 	maxPooledRequest = 1 << 11
 	largeResponse    = 1 << 18
 )
 
 var (
-	requestBuffers  = sync.Pool{New: newBuffer}
-	responseBuffers = sync.Pool{New: newBuffer}
+	requestBuffers  = sync.Pool{New: func() any { return newBuffer(newRequestBytes) }}
+	responseBuffers = sync.Pool{New: func() any { return newBuffer(newResponseBytes) }}
 	largeBuffers    sync.Pool
 )
 
-func newBuffer() any {
-	b := make([]byte, 0, smallBuffer)
+func newBuffer(size int) *[]byte {
+	b := make([]byte, 0, size)
 	return &b
 }
 
@@ -48,8 +49,7 @@ func getResponseBuffer(size int) *[]byte {
 	if b, _ := largeBuffers.Get().(*[]byte); b != nil && cap(*b) <= 2*size {
 		return b
 	}
-	b := make([]byte, 0, size+size/32) // allow extra space for frame headers
-	return &b
+	return newBuffer(size + size/32) // allow extra space for frame headers
 }
 
 func putResponseBuffer(b *[]byte) {

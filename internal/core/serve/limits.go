@@ -44,6 +44,8 @@ type Limits struct {
 	//
 	// The same limit applies separately to partly received requests. When they exceed it, a connection that needs more
 	// than its fair share is closed.
+	//
+	// With Config.Ordered, a limit below 32 MiB also shortens the clients' pipelines when the server is busy.
 	MaxHeld int
 	// MessageTimeout is how long a client may take to finish sending a request, or to complete a TLS handshake. The
 	// default is 10 s.
@@ -100,6 +102,19 @@ func MaxConns(servers int) int {
 	}
 	files := int(min(uint64(limit.Cur), uint64(2*defaultMaxConns*servers)))
 	return max(1, min(defaultMaxConns, (files-max(32, files/8))/servers))
+}
+
+const (
+	// requestBytes is about the memory of a queued request without its arguments, which MaxHeld does not count.
+	requestBytes = 1 << 10
+	// minManyRequests lets a server with little memory still fill large commits.
+	minManyRequests = 10_000
+)
+
+// manyRequests returns the number of requests in flight at which a server with Config.Ordered shortens its clients'
+// pipelines. It is half of MaxRequests, or less if those requests would take more memory than MaxHeld.
+func (l *Limits) manyRequests() int {
+	return min(l.MaxRequests/2, max(minManyRequests, l.MaxHeld/requestBytes))
 }
 
 // maxHandshakes returns the maximum number of concurrent TLS handshakes.
