@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -8,9 +9,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// TestWarningEndsBeforeTheNextAttempt checks a node that is waiting after a failed compaction, and whose state file no
-// longer needs one. The operator may have compacted the file, or enlarged the disk.
-func TestWarningEndsBeforeTheNextAttempt(t *testing.T) {
+// TestCompactionEndsTheWarning checks a node that is waiting after a failed attempt to compact its state file. Its
+// warning must end as soon as the operator's compaction has succeeded.
+func TestCompactionEndsTheWarning(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		id := datadir.NewIdentity("n1")
 		r, err := Open(t.Context(), testSettings(t), id, nil, PeerCalls{}, func(err error) { t.Error(err) })
@@ -19,7 +20,13 @@ func TestWarningEndsBeforeTheNextAttempt(t *testing.T) {
 		r.defragmenter.busy.Store(true)
 		r.defragmenter.trouble.Store(&state.ErrBehind)
 
-		diskWatch{r}.checkFragmentation(diskRoom{reserve: defaultReserve, headroom: 100 << 20})
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, _, err := r.CompactState(canceled); err == nil || r.fragmentationWarning() == "" {
+			t.Errorf("a canceled compaction has returned %v; the warning is %q", err, r.fragmentationWarning())
+		}
+		_, _, err = r.CompactState(t.Context())
+		testutil.OK(t, err)
 		if warning := r.fragmentationWarning(); warning != "" {
 			t.Errorf("the node still warns: %s", warning)
 		}

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -196,6 +197,31 @@ func TestFailedCompactionWaits(t *testing.T) {
 		testutil.OK(t, os.RemoveAll(obstacle))
 		n.waitUntilCompacted(t)
 	})
+}
+
+// TestOperatorEndsTheWarning checks that Compact and Purge end the warning about a failed attempt at once.
+func TestOperatorEndsTheWarning(t *testing.T) {
+	testutil.Large(t)
+	for name, compact := range map[string]func(*raftstore.Store, context.Context) (raftstore.Compacted, error){
+		"compact": (*raftstore.Store).Compact,
+		"purge":   (*raftstore.Store).Purge,
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			n := startSparseNode(t, shortOfSpace)
+			defer n.Stop()
+			obstacle := filepath.Join(n.Config.Dir, "state.db.compact")
+			testutil.OK(t, os.MkdirAll(filepath.Join(obstacle, "other"), 0o700))
+			n.grow(t, 100_000)
+			attempts := n.attempts.Load()
+			testutil.Eventually(t, "a wait begins", func() bool { return n.attempts.Load() > attempts && n.warns() })
+			testutil.OK(t, os.RemoveAll(obstacle))
+			_, err := compact(n.Store, t.Context())
+			testutil.OK(t, err)
+			if n.warns() {
+				t.Errorf("the status still says %q", n.Status().DiskTrouble)
+			}
+		})
+	}
 }
 
 // TestPostponedCompactionWarns checks the warning and its advice while a backup keeps reading the state file.
