@@ -23,6 +23,7 @@ import (
 //     newer term, so the response was true when the heartbeat arrived.
 //  2. A heartbeat response acknowledges no entry. The leader uses it only to keep its lease and to resume replication
 //     (see followerHealth). The lease determines only when a leader steps down; no read or commit depends on it.
+//     The exception is a request that Hooks.Admit has emptied, because this node has already committed all its entries.
 //  3. Reads never rely on heartbeats. A leader confirms its leadership from the terms that voters report over the peer
 //     connections (see package replica).
 //  4. A follower that is busy with its disk still cannot vote until it is free. A follower that gives up on its leader
