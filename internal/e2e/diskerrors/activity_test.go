@@ -22,6 +22,7 @@ var (
 
 	reads    = []syscallfault.Call{syscallfault.Read, syscallfault.Pread}
 	keyReads = []syscallfault.Call{syscallfault.Read}
+	lookups  = []syscallfault.Call{syscallfault.Stat, syscallfault.Open, syscallfault.Read}
 )
 
 var activities = []*activity{
@@ -42,6 +43,7 @@ var activities = []*activity{
 	{name: "recover", in: bothLogs, from: killedStore, run: (*trial).recoverCluster},
 	{name: "add-ring", in: onlySealed, from: smallStore, run: (*trial).addRing, failsEach: keyReads},
 	{name: "drop-ring", in: onlySealed, from: twoRings, run: (*trial).dropRing, failsEach: keyReads},
+	{name: "keep-key", in: onlySealed, from: smallStore, run: (*trial).keepKey, failsEach: lookups},
 }
 
 // startAndArm starts the node, and arms the disk once the node is idle.

@@ -59,3 +59,14 @@ func (tr *trial) reloadKeys(isDone func(raftstore.Status) bool) error {
 		return isDone(s)
 	})
 }
+
+// keepKey runs two commands that must refuse to replace the key file.
+func (tr *trial) keepKey() {
+	tr.startAndArm()
+	for _, command := range []string{"seal-key", "backup"} {
+		if tr.node.admin(command, tr.onDisk(keyFile)) == nil {
+			tr.fatalf("dc_admin %s has replaced the key file", command)
+		}
+	}
+	tr.judge()
+}
