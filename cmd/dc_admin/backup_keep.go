@@ -55,7 +55,10 @@ func commitBackup(f *atomicfile.File, path string, info raftstore.BackupInfo) er
 	if err != nil {
 		return err
 	}
-	old, isBackup := readBackupHeader(target)
+	old, isBackup, err := readBackupHeader(target)
+	if err != nil {
+		return err
+	}
 	if !isBackup || isSameCluster(old, info) || oldFile.Size() <= 2*newFile.Size() {
 		return f.Commit()
 	}
@@ -84,8 +87,11 @@ func keepBackup(path string, header raftstore.BackupInfo) (kept string, err erro
 	if validClusterID.MatchString(header.ClusterID) {
 		kept = path + keptInfix + header.ClusterID
 	}
-	if _, err := os.Lstat(kept); err == nil {
-		existing, isBackup := readBackupHeader(kept)
+	if _, err := os.Lstat(kept); !errors.Is(err, fs.ErrNotExist) {
+		existing, isBackup, err := readBackupHeader(kept)
+		if err != nil {
+			return "", err
+		}
 		if !isBackup || !isSameCluster(existing, header) || existing.Time.After(header.Time) {
 			return "", fmt.Errorf("cannot rename it, because %s exists", sanitize(kept))
 		}
@@ -94,13 +100,13 @@ func keepBackup(path string, header raftstore.BackupInfo) (kept string, err erro
 }
 
 // readBackupHeader returns the time and the origin of the backup at path, without reading all of the file.
-func readBackupHeader(path string) (header raftstore.BackupInfo, isBackup bool) {
-	// Opening a FIFO would block.
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return header, false
+func readBackupHeader(path string) (header raftstore.BackupInfo, isBackup bool, err error) {
+	start, _, err := readStart(path)
+	if err != nil {
+		return header, false, err
 	}
-	header, _ = raftstore.ReadBackup(bytes.NewReader(readStart(path)), nil) // The start alone is a truncated backup.
-	return header, !header.Time.IsZero()
+	header, _ = raftstore.ReadBackup(bytes.NewReader(start), nil) // The start alone is a truncated backup.
+	return header, !header.Time.IsZero(), nil
 }
 
 // warnOfKeptBackups names each file that this or an earlier backup to path has kept.
@@ -116,7 +122,7 @@ func (c *call) warnOfKeptBackups(path string) {
 			continue
 		}
 		kept := filepath.Join(dir, entry.Name())
-		header, isBackup := readBackupHeader(kept)
+		header, isBackup, _ := readBackupHeader(kept) // The next backup repeats a warning that an error has hidden.
 		if info, err := os.Stat(kept); err == nil && isBackup {
 			c.warnf("%s was kept, because it seems to be another cluster's backup (%s, taken at %s). If data were "+
 				"lost, restore it. Delete it when you no longer need it.",

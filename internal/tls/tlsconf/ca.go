@@ -104,8 +104,11 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		return "", fmt.Errorf("the validity period must be 1 hour to %d days, not %v", int(MaxLife.Hours()/24), r.Life)
 	}
 	// A certificate's directory gets its own ca.pem, which must not replace the CA's.
-	if _, err := os.Stat(filepath.Join(r.Dir(dir), caKey)); err == nil {
+	switch _, err := os.Stat(filepath.Join(r.Dir(dir), caKey)); {
+	case err == nil:
 		return "", fmt.Errorf("%s holds a CA: write the certificate to another directory", r.Dir(dir))
+	case !errors.Is(err, os.ErrNotExist):
+		return "", err
 	}
 	caCertificate, signer, err := readCA(dir)
 	if err != nil {

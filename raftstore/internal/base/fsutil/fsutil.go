@@ -118,9 +118,15 @@ func ReplaceReusingBlocks(path string, data []byte) error {
 // chownLike gives f the owner and group of the file named like. It does nothing if that file does not exist or the
 // process is not root.
 func chownLike(f *os.File, like string) error {
-	var st unix.Stat_t
-	if os.Geteuid() != 0 || unix.Stat(like, &st) != nil {
+	if os.Geteuid() != 0 {
 		return nil
+	}
+	var st unix.Stat_t
+	switch err := unix.Stat(like, &st); {
+	case errors.Is(err, os.ErrNotExist):
+		return nil
+	case err != nil:
+		return &os.PathError{Op: "stat", Path: like, Err: err}
 	}
 	return f.Chown(int(st.Uid), int(st.Gid))
 }

@@ -341,8 +341,11 @@ func update(path string, change func([]*ring) ([]*ring, error)) error {
 
 // Create creates a key file with one new key ring. It fails if path already exists.
 func Create(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
-	if _, err := os.Lstat(path); err == nil {
+	switch _, err := os.Lstat(path); {
+	case err == nil:
 		return RingInfo{}, fmt.Errorf("%s: %w", path, os.ErrExist)
+	case !errors.Is(err, os.ErrNotExist):
+		return RingInfo{}, err
 	}
 	r, err := newRing(epoch, now)
 	if err != nil {

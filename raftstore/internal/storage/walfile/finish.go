@@ -25,8 +25,8 @@ const maxSegments = 3
 // HasManySegments reports whether the log has more than maxSegments segment files. Open reads every segment, so such a
 // log should not be reopened while requests are waiting.
 func (l *Log) HasManySegments() (bool, error) {
-	segments, err := filepath.Glob(filepath.Join(l.dir, "*.wal"))
-	return len(segments) > maxSegments, err
+	segments, err := countSegments(l.dir)
+	return segments > maxSegments, err
 }
 
 // HasFilesUpTo reports whether a file in the log's directory may still hold an entry up to index. raft-wal deletes a

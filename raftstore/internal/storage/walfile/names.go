@@ -1,6 +1,8 @@
 package walfile
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 
 	"github.com/hashicorp/raft-wal/metadb"
@@ -16,4 +18,15 @@ func IsOwnFile(name string) bool {
 		return true
 	}
 	return segmentName.MatchString(name)
+}
+
+// countSegments returns the number of segment files in dir. It avoids filepath.Glob, which ignores I/O errors.
+func countSegments(dir string) (n int, err error) {
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if filepath.Ext(f.Name()) == ".wal" {
+			n++
+		}
+	}
+	return n, err
 }

@@ -24,12 +24,12 @@ import (
 // prepare validates all files of the log in dir, and repairs the last segment so that raft-wal can append to it.
 func prepare(dir string, opts Options) error {
 	path := filepath.Join(dir, metadb.FileName)
-	segments, err := filepath.Glob(filepath.Join(dir, "*.wal"))
+	segments, err := countSegments(dir)
 	if err != nil {
 		return err
 	}
 	switch _, err := os.Stat(path); {
-	case errors.Is(err, os.ErrNotExist) && len(segments) == 0:
+	case errors.Is(err, os.ErrNotExist) && segments == 0:
 		return nil // the log is new, so there is nothing to validate
 	case errors.Is(err, os.ErrNotExist):
 		// Refuse to open segment files that have no metadata file, because raft-wal would delete them as leftovers.
@@ -50,7 +50,7 @@ func prepare(dir string, opts Options) error {
 	if err != nil {
 		return err
 	}
-	err = boltfile.Guard(path, func() error { return prepareWith(dir, db, len(segments), opts.Synced()) })
+	err = boltfile.Guard(path, func() error { return prepareWith(dir, db, segments, opts.Synced()) })
 	return errors.Join(err, db.Close())
 }
 
