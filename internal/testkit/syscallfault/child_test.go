@@ -57,6 +57,10 @@ func runStep(words []string) error {
 		})
 	case "sync":
 		return withFile(path, os.O_RDONLY, (*os.File).Sync)
+	case "lock":
+		return withFile(path, os.O_RDONLY, func(f *os.File) error {
+			return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		})
 	case "empty":
 		return withFile(path, os.O_WRONLY, func(f *os.File) error { return f.Truncate(0) })
 	case "rename":

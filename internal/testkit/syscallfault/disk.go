@@ -239,12 +239,14 @@ func (d *Disk) execute(r request, injected injection) (seccomp.Response, error) 
 
 // noteFailure updates the model with the failure of r.
 func (d *Disk) noteFailure(r request) error {
-	if r.call.Syncs() {
+	switch {
+	case r.call.Syncs():
 		d.hasFailedSync = true
 		return d.noteSync(r, true)
-	}
-	if r.call == Open && isDirectory(r.path) { // The caller may have wanted to fsync the directory.
+	case r.call == Open && isDirectory(r.path): // The caller may have wanted to fsync the directory.
 		d.names.atRisk[r.path] = true
+	case r.call == Close: // Linux releases a descriptor even if close fails. Here it stays open, but loses its lock.
+		return r.unlock()
 	}
 	return nil
 }

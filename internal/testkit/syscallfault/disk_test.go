@@ -73,6 +73,7 @@ func TestFaultsAndPowerCuts(t *testing.T) {
 			"rename a b; sync .; sync .", "ok EIO ok", "b=old", "b=old"},
 		{"the removal of a missing file does not count", "unlink a 1 EIO once",
 			"rename a b; remove a; rename b a; remove a", "ok ENOENT ok EIO", "a=old", "a=old"},
+		{"a failed close releases the lock", "close a 1 EIO once", "lock a; lock a", "EIO ok", "a=old", "a=old"},
 		{"a short write stores its first half", "write a 1 ENOSPC short",
 			"put a ABCD; sync a; put b x", "ENOSPC ok ok", "a=ABd b=x", "a=ABd b="},
 		{"a short pwrite stores its first half", "pwrite a 1 EIO short",

@@ -152,7 +152,17 @@ func (r request) writePart(n int) (written int, err error) {
 	return unix.Write(fd, data)
 }
 
-// duplicate returns a descriptor that shares its file offset with the caller's descriptor.
+// unlock releases the flock of the caller's descriptor.
+func (r request) unlock() error {
+	fd, err := r.duplicate()
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return unix.Flock(fd, unix.LOCK_UN)
+}
+
+// duplicate returns a descriptor that shares its file offset and its flock with the caller's descriptor.
 func (r request) duplicate() (fd int, err error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.Thread))
 	if err != nil {
