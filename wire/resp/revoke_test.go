@@ -169,6 +169,19 @@ func TestRevokedClientGetsTheReplyOfAStartedCommand(t *testing.T) {
 	}
 }
 
+func TestRevokedClientLearnsOfAnUnknownOutcome(t *testing.T) {
+	forEachRevocation(t, func(t *testing.T, s *revokingSite) {
+		s.store.Before = func(bool) error {
+			<-t.Context().Done()
+			return nil
+		}
+		s.client.do("SET login replaced")
+		settle()
+		s.revoke()
+		s.client.Want("-INDOUBT")
+	})
+}
+
 func TestRevokedClientGetsNoPushes(t *testing.T) {
 	for _, start := range []string{"SUBSCRIBE news", "CLIENT TRACKING on BCAST"} {
 		t.Run(start, func(t *testing.T) {

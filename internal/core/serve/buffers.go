@@ -6,8 +6,8 @@ import (
 	"github.com/distcache/distcache/internal/base/poison"
 )
 
-// These are the size classes of pooled buffers, in bytes. Buffers start small and grow as needed. Requests and responses
-// use separate pools. Most requests hold only a key, and thousands of them may be queued.
+// These are the size classes of pooled buffers, in bytes. Buffers start small and grow as needed. Requests and
+// responses use separate pools. Most requests hold only a key, and thousands of them may be queued.
 //
 // Request buffers above maxPooledRequest are not pooled. Otherwise hundreds of small queued requests could each occupy
 // a large buffer, whose unused bytes Limits.MaxHeld does not count.

@@ -36,7 +36,7 @@ var protocols = map[string]protocol{
 			{"DEL B", "HSET B user V", "HSET B token V", "RENAME B A", "EXPIRE A 600"},
 			{"MULTI\r\nHSET A user V\r\nHSET A token V\r\nEXEC", "EXPIRE A 600"},
 			{"MULTI\r\nEXISTS A\r\nEXPIRE A 600\r\nEXEC"},
-			{"PERSIST A", "DEL B"},
+			{"MULTI\r\nDEL A\r\nHSET A user V\r\nEXPIRE A 600\r\nEXEC", "PERSIST A", "EXPIRE A 600"},
 			{"RENAME A a-longer-name", "DEL a-longer-name"},
 			{"GET A", "EXPIRE A 600"},
 			{"SET A V EX 600"}, {"SET A V"}, {`SET A ""`}, {"APPEND A V"}, {"RPUSH A V"}, {"LPOP A"}, {"SADD A V"},
@@ -77,7 +77,7 @@ func TestPipelinesInAFullStore(t *testing.T) {
 		for protocolName, p := range protocols {
 			for routeName, route := range routes {
 				testutil.RunBubble(t, limitName+"/"+protocolName+"/"+routeName, func(t *testing.T) {
-					if routeName != "direct" || !slices.Contains([]string{"keys", "lowered kept bytes"}, limitName) {
+					if routeName != "direct" || !slices.Contains(quickLimitKinds, limitName) {
 						testutil.Large(t)
 					}
 					refused := comparePipelines(t, p, kind, route)

@@ -58,6 +58,9 @@ var limitKinds = map[string]limitKind{
 	"memory":             {inMemory: true, keys: fullKeys},
 }
 
+// quickLimitKinds lists the kinds that are also tested under -short.
+var quickLimitKinds = []string{"keys", "lowered keys", "lowered kept bytes"}
+
 func (k limitKind) refusesStrings() bool { return k.database.Keep || k.fullDisk }
 
 // A route is a way in which a Redis or memcached server reaches a store.
