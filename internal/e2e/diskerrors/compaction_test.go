@@ -31,7 +31,7 @@ func (tr *trial) hasBegunCopy() bool {
 // The node then compacts the file by itself.
 func (tr *trial) ownCompaction() {
 	n := tr.node
-	free := int64(2.5 * reserveBytes)
+	free := int64(2.5 * smallReserve)
 	if tr.raftLog == "wal" {
 		free += 32 << 20 // The node sets aside the space for a segment.
 	}

@@ -22,15 +22,20 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// reserveBytes is the nodes' -disk-reserve. It is small, because the preallocated space and the thresholds of a node's
-// own compaction are parts of it.
-const reserveBytes = 4 << 20
+const (
+	// smallReserve is the nodes' usual -disk-reserve. The preallocated space and the thresholds of a node's own
+	// compaction are parts of it.
+	smallReserve = 4 << 20
+	// spareReserve is the smallest -disk-reserve with which a WAL keeps a spare segment.
+	spareReserve = 64 << 20
+)
 
 // A node is a dc_server of a trial.
 type node struct {
 	tr         *trial
 	name, data string
 	raftLog    string
+	reserve    int
 	flags      []string // flags are added at each start.
 	isFaulty   bool     // isFaulty is true if the trial's disk controls the processes that start from now on.
 	process    *procs.Process
@@ -38,7 +43,8 @@ type node struct {
 
 // newNode returns a node with the given data directory. It does not start the node.
 func (tr *trial) newNode(name, data string) *node {
-	return &node{tr: tr, name: name, data: data, raftLog: tr.raftLog, isFaulty: strings.HasPrefix(data, tr.onDisk(""))}
+	return &node{tr: tr, name: name, data: data, raftLog: tr.raftLog, reserve: smallReserve,
+		isFaulty: strings.HasPrefix(data, tr.onDisk(""))}
 }
 
 func (n *node) socket(protocol string) string { return filepath.Join(n.tr.dir, n.name+"."+protocol) }
@@ -47,7 +53,7 @@ func (n *node) socket(protocol string) string { return filepath.Join(n.tr.dir, n
 func (n *node) launch() {
 	// The long timeouts keep a busy machine from failing requests.
 	flags := []string{"-node", n.name, "-data", n.data, "-raft-log", n.raftLog, "-admin", "UNIX:" + n.socket("admin"),
-		"-redis", "UNIX:" + n.socket("redis"), "-disk-reserve", fmt.Sprint(reserveBytes), "-timeout", "1m",
+		"-redis", "UNIX:" + n.socket("redis"), "-disk-reserve", fmt.Sprint(n.reserve), "-timeout", "1m",
 		"-slow-disk", "9s"}
 	if n.tr.isSealed {
 		// Without -core-dumps, only root could follow the node's system calls.

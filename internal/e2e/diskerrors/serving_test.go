@@ -12,6 +12,7 @@ import (
 )
 
 func (tr *trial) firstStart() {
+	tr.node.reserve = spareReserve
 	tr.disk.Arm()
 	if tr.succeeded(tr.node.start()) {
 		tr.succeeded(tr.node.change())
@@ -56,8 +57,10 @@ func (tr *trial) cutUnusedEnd(path string) {
 	tr.must(db.View(func(tx *bbolt.Tx) error { return os.Truncate(path, tx.Size()) }))
 }
 
-// trim makes the Raft log outgrow a WAL segment, and then deletes its old entries.
+// trim makes the Raft log outgrow a WAL segment, and then deletes its old entries. If the next segment
+// cannot be created, the WAL uses its spare segment, and then recycles the old segment.
 func (tr *trial) trim() {
+	tr.node.reserve = spareReserve
 	tr.startAndArm()
 	n := tr.node
 	tr.succeeded(n.setRandom([]string{"hot"}, 1_000_000))

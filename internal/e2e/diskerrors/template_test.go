@@ -165,6 +165,7 @@ var (
 
 	// longLog has a Raft log of nearly 32 MiB, which is the size of a WAL segment.
 	longLog = &recipe{func(tr *trial) {
+		tr.node.reserve = spareReserve
 		tr.fill()
 		for range 33 {
 			tr.must(tr.node.setRandom([]string{"hot"}, 1_000_000))
