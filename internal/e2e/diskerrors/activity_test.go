@@ -38,6 +38,7 @@ var activities = []*activity{
 	{name: "restore", in: bothLogs, from: smallStore, run: (*trial).restore},
 	{name: "restore-discard", in: everywhere, from: smallStore, run: (*trial).restoreDiscard},
 	{name: "join", in: bothLogs, from: trimmedStore, run: (*trial).join},
+	{name: "catch-up", in: bothLogs, from: trimmedStore, run: (*trial).catchUp},
 	{name: "send-snapshot", in: bothLogs, from: trimmedStore, run: (*trial).sendSnapshot, failsEach: reads},
 	{name: "convert-log", in: bothLogs, from: killedStore, run: (*trial).convertLog},
 	{name: "recover", in: bothLogs, from: killedStore, run: (*trial).recoverCluster},

@@ -144,7 +144,7 @@ func (n *node) checkWorks(when string) {
 	})
 	if err == nil {
 		n.tr.check(when, found)
-		err = n.await("accept writes "+when, func() bool { return n.change() == nil })
+		err = n.awaitWrite()
 	}
 	if err != nil {
 		n.tr.fatalf("%s, %v", when, err)
@@ -223,4 +223,9 @@ func (n *node) change() error {
 		smallKeys[50+tr.changes%50]:   ledger.Absent,
 		fmt.Sprint("new", tr.changes): ledger.RandomValue(tr.random, 5000),
 	})
+}
+
+// awaitWrite repeats change until it succeeds. In a cluster, a busy machine can cause an election, which fails writes.
+func (n *node) awaitWrite() error {
+	return n.await("accept a write", func() bool { return n.change() == nil })
 }

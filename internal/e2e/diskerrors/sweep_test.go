@@ -102,9 +102,9 @@ func newLab(t *testing.T, scenarios []scenario) *lab {
 	return l
 }
 
-// newPeers returns two addresses for the traffic between nodes. Cases that do not overlap may share them.
+// newPeers returns three addresses for the traffic between nodes. Cases that do not overlap may share them.
 func (l *lab) newPeers(t *testing.T) []string {
-	peers, err := procs.FreeAddresses(2)
+	peers, err := procs.FreeAddresses(3)
 	testutil.OK(t, err)
 	return peers
 }

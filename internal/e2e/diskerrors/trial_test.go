@@ -26,7 +26,7 @@ type trial struct {
 	t     *testing.T
 	bin   string
 	dir   string   // dir has the faulty disk in its subdirectory "disk".
-	peers []string // peers holds two addresses that no other trial uses meanwhile.
+	peers []string // peers holds three addresses that no other trial uses meanwhile.
 	disk  *syscallfault.Disk
 	node  *node // node is n1, whose data directory is on the faulty disk.
 
