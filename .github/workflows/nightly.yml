@@ -30,7 +30,7 @@ jobs:
           - {name: newest-npm, run: make interop NPM_TAG=latest, node: current}
           - {name: govulncheck, run: make vulncheck}
           - {name: dist-check, run: make dist-check}
-          - {name: kube-check, run: make kube-check, minutes: 150}
+          - {name: kube-check, run: make kube-check, minutes: 150, apt: busybox-static}
           - {name: powercut, run: make powercut, minutes: 240, apt: qemu-system-x86 busybox linux-image-cloud-amd64}
           - {name: disk-errors, run: make disk-errors SEED=$GITHUB_RUN_NUMBER}
           - {name: endurance, run: make endurance}
