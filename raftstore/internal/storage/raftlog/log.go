@@ -88,7 +88,8 @@ func (l *Log) Grown() int64 { return l.grown.Load() }
 // Size returns the total size of the log's files and the free space in them that the next Open will reclaim, both in
 // bytes.
 func (l *Log) Size() (size, free int64) {
-	_ = filepath.WalkDir(l.disk.path, func(_ string, d fs.DirEntry, err error) error {
+	path, _ := filepath.EvalSymlinks(l.disk.path) // After an error, the walk finds nothing.
+	_ = filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // the file was deleted during the walk
 		}

@@ -124,6 +124,9 @@ func TestPurgeOfLinkedLog(t *testing.T) {
 	if _, err := os.Readlink(link); err != nil {
 		t.Errorf("the link was replaced: %v", err)
 	}
+	if size, _ := l.Size(); size == 0 {
+		t.Error("the log's size does not include the link's target")
+	}
 }
 
 // TestPurgeIgnoresUnusedEnd checks that the unused end of a bbolt file does not count as entries.
