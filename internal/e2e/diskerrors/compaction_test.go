@@ -31,13 +31,14 @@ func (tr *trial) hasBegunCopy() bool {
 // The node then compacts the file by itself.
 func (tr *trial) ownCompaction() {
 	n := tr.node
-	free := int64(2.5 * smallReserve)
+	free := int64(3 * smallReserve)
 	if tr.raftLog == "wal" {
 		free += 32 << 20 // The node sets aside the space for a segment.
 	}
 	tr.disk.ReportFree(free)
 	tr.startAndArm()
-	tr.succeeded(n.setRandom([]string{"huge"}, 500_000))
+	// bbolt places values at random, so only a value that exceeds all free pages together is sure to extend the file.
+	tr.succeeded(n.setRandom([]string{"huge"}, 2_800_000))
 	// The fault may also keep the compaction from starting.
 	tr.succeeded(n.await("compact its state file", func() bool {
 		return n.hasLogged("the fragmented state file") || tr.disk.HasFailed() && !tr.hasBegunCopy()

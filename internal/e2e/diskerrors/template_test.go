@@ -175,7 +175,7 @@ var (
 		tr.node.stop()
 	}}
 
-	// fragmentedStore has a state file that is mostly free, but has no long run of free pages.
+	// fragmentedStore has a state file that is mostly free. Its free pages take about 2.5 MB.
 	fragmentedStore = &recipe{func(tr *trial) {
 		tr.fill()
 		tr.trimLog()

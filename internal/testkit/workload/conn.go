@@ -140,8 +140,8 @@ func (c *client) classify(e Endpoint, sent command, message string) error {
 	return errors.New(message)
 }
 
-// maxReplyBytes limits the length of a string in a reply.
-const maxReplyBytes = 1 << 20
+// maxReplyBytes limits the length of a string in a reply. It admits the largest value of a server.
+const maxReplyBytes = 4 << 20
 
 // readReply reads one RESP value, and calls onError for each error reply that the value contains.
 func readReply(in *bufio.Reader, onError func(message string)) (r reply, err error) {
