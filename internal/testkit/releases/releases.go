@@ -36,6 +36,7 @@ var All = []Release{
 	{"0.14.0", "b445a46f"},
 	{"0.15.0", "7069f3c2"},
 	{"0.16.0", "4a835102"},
+	{"0.17.0", "f4fdb11b"},
 }
 
 // First returns the oldest release.
