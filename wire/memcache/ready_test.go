@@ -29,7 +29,7 @@ func TestUnready(t *testing.T) {
 	}
 	ask("VERSION 1.6.18\r\n", 0)
 	s.Why = store.ErrDown
-	ask("SERVER_ERROR temporary failure\r\n", 0x86)
+	ask("SERVER_ERROR temporary failure\r\n", 0x01)
 	s.Why = nil
 	ask("VERSION 1.6.18\r\n", 0)
 }
