@@ -19,7 +19,7 @@ import (
 )
 
 // TestRecord generates the compatibility test data for the release at commit $DISTCACHE_RECORD. It saves the files that
-// the release's programs write, their user-visible names, and the Go API.
+// the release's programs write, and the names and the Go API that its manual shows.
 //
 // Cached sessions expire within a week, which would soon make the saved files useless. So the programs are patched to
 // run with their clocks in the year 2100. A node's clock for expiry never goes backward, so it stays at 2100 when a
@@ -36,8 +36,10 @@ func TestRecord(t *testing.T) {
 	lines := func(file string, list []string) {
 		testutil.OK(t, os.WriteFile(filepath.Join(to, file), []byte(strings.Join(list, "\n")+"\n"), 0o644))
 	}
-	lines(apiFile, apiOf(t, source))
-	lines(namesFile, namesOf(t, build(t, source, commit), source))
+	m := readManual(t, source)
+	removeRecordedNames(t)
+	lines(apiFile, m.shownAPI(apiOf(t, source)))
+	lines(namesFile, m.shownNames(namesOf(t, build(t, source, commit), source)))
 	setClocks(t, source)
 	r := recorder{t, build(t, source, commit), to}
 	for _, seal := range []string{"plain", "sealed"} {
@@ -47,6 +49,17 @@ func TestRecord(t *testing.T) {
 		r.recordCluster(seal)
 	}
 	r.recordCertificates()
+}
+
+// removeRecordedNames deletes the names and the Go API of the earlier releases. Their data stay.
+func removeRecordedNames(t *testing.T) {
+	for _, file := range []string{apiFile, namesFile} {
+		paths, err := filepath.Glob(filepath.Join("testdata", "*", file))
+		testutil.OK(t, err)
+		for _, path := range paths {
+			testutil.OK(t, os.Remove(path))
+		}
+	}
 }
 
 // setClocks patches the source tree so that its programs run with their clocks in the year 2100.
