@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -113,19 +114,34 @@ func TestRedisCopyRefusesOneCluster(t *testing.T) {
 		"-db", "0", "-target-db", "1")
 }
 
+// An olderRelease is a listener on whose connections DC.FLAGS is an unknown command.
+type olderRelease struct{ net.Listener }
+
+func (l olderRelease) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return olderConn{conn}, err
+}
+
+type olderConn struct{ net.Conn }
+
+func (c olderConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	copy(b, bytes.ReplaceAll(b[:n], []byte("DC."), []byte("NO.")))
+	return n, err
+}
+
 func TestRedisCompareSaysThatFlagsAreUnchecked(t *testing.T) {
 	records := store.NewMemory(0)
 	t.Cleanup(func() { records.Close() })
-	source := serveRedisWith(t, resp.Config{Store: records, AllowFlush: true})
-	sendRedis(t, source, "ACL SETUSER copier on >sesame ~* +@all -dc.flags")
-	password := filepath.Join(t.TempDir(), "password")
-	testutil.OK(t, os.WriteFile(password, []byte("sesame\n"), 0o600))
-	args := []string{"redis", "compare", source, serveRedis(t, 1, ""), "-source-user", "copier",
-		"-source-password-file", password}
+	server, err := resp.New(resp.Config{Store: records})
+	testutil.OK(t, err)
+	source := olderRelease{testutil.Listen(t, "tcp")}
+	testutil.Serve(t, source, server)
+	args := []string{"redis", "compare", source.Addr().String(), serveRedis(t, 1, "")}
 	code, out, notes := runWithStatus(t, args...)
 	want := "The keys, values and TTLs are equal on both sides. Keys compared: 0. " +
 		"memcached's client flags were not checked.\n"
-	if code != 0 || out != want || !strings.Contains(notes, "may not send DC.FLAGS") {
+	if code != 0 || out != want || !strings.Contains(notes, "does not know DC.FLAGS") {
 		t.Errorf("got the exit status %d, the output %q and the warnings %q", code, out, notes)
 	}
 	if _, out, _ = runWithStatus(t, append(args, "-json")...); !strings.Contains(out, `"flags_unchecked": true`) {

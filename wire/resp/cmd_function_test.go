@@ -63,9 +63,8 @@ func TestFunctionsAreSharedByServers(t *testing.T) {
 	all.Wait()
 }
 
-// TestBusy checks that the server replies BUSY to other clients once a script has run longer than busy-reply-threshold,
-// until the script is killed.
-func TestBusy(t *testing.T) {
+// TestKill checks that other clients are served while a script runs, and that they can kill the script.
+func TestKill(t *testing.T) {
 	cfg := resp.Config{AllowFlush: true}
 	cfg.RequestTimeout = testutil.Timeout
 	_, addr := start(t, cfg)
@@ -77,7 +76,6 @@ func TestBusy(t *testing.T) {
 			t.Errorf("%q: got reply %q, want %q", args, line, want)
 		}
 	}
-	say("+OK", "CONFIG", "SET", "busy-reply-threshold", "1")
 	say("$1", "FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function() while true do end end)")
 	say("a")
 	for _, one := range []struct {
@@ -89,16 +87,11 @@ func TestBusy(t *testing.T) {
 	} {
 		say("-NOTBUSY ", one.kill, "KILL")
 		runner.Send(fronttest.Command(one.run...))
-		busy := "-BUSY Redis is busy running a script. You can only call " + one.kill + " KILL "
-		testutil.Eventually(t, "a busy server", func() bool {
-			p.Send(fronttest.Command("PING"))
-			return strings.HasPrefix(p.Line(), busy)
+		testutil.Eventually(t, "the script is killed", func() bool {
+			say("-NOTBUSY ", one.wrong, "KILL")
+			p.Send(fronttest.Command(one.kill, "KILL"))
+			return strings.HasPrefix(p.Line(), "+OK")
 		})
-		say(busy, one.wrong, "KILL")
-		say("+OK", "MULTI")
-		say(busy, "GET", "k")
-		say("-EXECABORT Transaction discarded because of: BUSY ", "EXEC")
-		say("+OK", one.kill, "KILL")
 		if line := runner.Line(); !strings.HasPrefix(line, "-ERR Script killed by user") {
 			t.Errorf("%q: unexpected reply %q", one.run, line)
 		}

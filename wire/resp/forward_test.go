@@ -183,19 +183,6 @@ func TestWatchWithForwarding(t *testing.T) {
 	})
 }
 
-// TestForwardedScriptObeysItsUser checks that the leader does not lend its own permissions to a sender's user.
-func TestForwardedScriptObeysItsUser(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		r := newForwardingRig(t, forwardingProxy)
-		c := r.dial("ACL SETUSER app on nopass +@all ~app:*", "AUTH app any")
-		c.eval("return redis.call('INCR', 'other')", "app:n")
-		if got := c.next(); !strings.Contains(got, "can't access at least one of the keys") {
-			t.Errorf("got %q, want a refusal", got)
-		}
-		r.direct().do("EXISTS other", ":0")
-	})
-}
-
 func TestForwardedReadIsTracked(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newForwardingRig(t, forwardingProxy)

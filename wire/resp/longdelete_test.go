@@ -52,21 +52,6 @@ func TestLongDelete(t *testing.T) {
 	}
 }
 
-func TestLongDeleteObeysItsUser(t *testing.T) {
-	_, addr := start(t, resp.Config{AllowFlush: true})
-	admin := dialPush(t, addr, "MSET k 1 other 1", "ACL SETUSER u on nopass +@all -unlink ~k*")
-	c := dialPush(t, addr, "AUTH u any")
-	c.Send(longCommand("UNLINK", "k", "k"))
-	c.do("", "-NOPERM this user has no permissions to run the 'unlink' command")
-	for _, keys := range [][2]string{{"other", "k"}, {"k", "other"}} {
-		c.Send(longCommand("DEL", keys[0], keys[1]))
-		c.do("", "-NOPERM this user has no permissions to access one of the keys used as arguments")
-	}
-	admin.do("EXISTS k other", ":2")
-	c.Send(longCommand("DEL", "k", "k"))
-	c.do("", ":1")
-}
-
 func TestLongDeleteReturnsItsMemory(t *testing.T) {
 	withBudget(t, resp.Limits{}, func(t *testing.T, b *budget.Budget, addr string) {
 		c := dialPush(t, addr, "SET k 1")

@@ -173,16 +173,6 @@ func (s *subscription) mayMatch(channel string) bool {
 	return matched || !decided
 }
 
-// keyOfChannel returns the key that is part of the name of a __keyspace@ channel. The boolean is false for other
-// channels.
-func keyOfChannel(channel string) (key string, found bool) {
-	if !strings.HasPrefix(channel, "__keyspace@") {
-		return "", false
-	}
-	_, key, found = strings.Cut(channel, "__:")
-	return key, found
-}
-
 // notifySetting names the Redis setting that selects notifications. It does not apply to names that start with
 // notificationPrefix, whose notifications would otherwise stop if a client moved to another or a restarted server.
 const notifySetting = "notify-keyspace-events"

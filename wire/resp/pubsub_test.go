@@ -90,21 +90,6 @@ func TestPublishSubscribe(t *testing.T) {
 	}
 }
 
-func TestNotificationsAndUserRules(t *testing.T) {
-	_, addr := start(t, resp.Config{AllowFlush: true})
-	admin := dialPush(t, addr, "ACL SETUSER u on nopass +@all ~a* &__key*")
-	sub := dialPush(t, addr, "AUTH u x")
-	sub.do("SUBSCRIBE other", "-NOPERM this user has no permissions to access one of the channels used as arguments")
-	sub.do("PSUBSCRIBE __key*", "psubscribe __key* :1")
-	admin.do("SET hidden 1", "+OK")
-	admin.do("SET a 1", "+OK")
-	sub.do("", "pmessage __key* __keyspace@0__:a set", "pmessage __key* __keyevent@0__:set a")
-	admin.do("ACL SETUSER u resetchannels", "+OK")
-	if rest := sub.Rest(); rest != "" {
-		t.Errorf("got %q after the rule was revoked", rest)
-	}
-}
-
 func TestSlowSubscriber(t *testing.T) {
 	s, addr := start(t, resp.Config{Limits: resp.Limits{MaxUntaken: 1 << 20, WriteTimeout: testutil.Timeout}})
 	pub, slow, fast := dialPush(t, addr), dialPush(t, addr, "SUBSCRIBE c"), dialPush(t, addr, "SUBSCRIBE c")

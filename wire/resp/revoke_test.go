@@ -31,7 +31,6 @@ type revocation struct {
 var revocations = map[string]revocation{
 	"password": {"AUTH old", func(s *revokingSite, _ string) { setPasswords(s.t, s.server, 1, 0, "new") }},
 	"kill":     {"AUTH new", func(s *revokingSite, id string) { s.admin.do("CLIENT KILL ID "+id, ":1") }},
-	"user":     {"AUTH bob secret", func(s *revokingSite, _ string) { s.admin.do("ACL DELUSER bob", ":1") }},
 }
 
 // A revokingSite is a server with an administrator, and a client that is going to lose its access.
@@ -58,8 +57,7 @@ func newRevokingSite(t *testing.T, r revocation) *revokingSite {
 	testutil.OK(t, err)
 	setPasswords(t, s.server, 0, 0, "new", "old")
 	s.dial = fronttest.Host(t, s.server)
-	s.admin = s.connect("AUTH new", "ACL SETUSER bob on >secret +@all ~* &*", "ACL SETUSER guest on >guest",
-		"SET page "+strings.Repeat("x", pageBytes))
+	s.admin = s.connect("AUTH new", "SET page "+strings.Repeat("x", pageBytes))
 	s.client = s.connect(r.login)
 	id := s.client.clientID()
 	s.revoke = func() { r.revoke(s, id) }
@@ -107,9 +105,9 @@ func TestRevokedClientRunsNoQueuedCommand(t *testing.T) {
 		"script":             command("EVAL", "return redis.call('GETDEL', 'login')", "0"),
 		"blocking pop":       "BLPOP jobs 0\r\n",
 		"subscription":       "SUBSCRIBE news\r\n",
-		"ACL":                "ACL SETUSER intruder on nopass +@all\r\n",
-		"ACL behind WATCH":   "WATCH other\r\nACL SETUSER intruder on nopass +@all\r\n",
-		"login as a guest":   "DEL login\r\nAUTH guest guest\r\n",
+		"CONFIG":             "CONFIG SET slowlog-max-len 7\r\n",
+		"CONFIG after WATCH": "WATCH other\r\nCONFIG SET slowlog-max-len 7\r\n",
+		"AUTH":               "DEL login\r\nAUTH old\r\nDEL login\r\n",
 		"RESET of the login": "DEL login\r\nRESET\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -121,7 +119,7 @@ func TestRevokedClientRunsNoQueuedCommand(t *testing.T) {
 				s.wantOnlyPages()
 				s.admin.do("GET login", "secret")
 				s.admin.do("LLEN jobs", ":1")
-				s.admin.do("ACL GETUSER intruder", "$-1")
+				s.admin.do("CONFIG GET slowlog-max-len", "slowlog-max-len 128")
 			})
 		})
 	}
@@ -230,17 +228,16 @@ func (s *revokingSite) wantNoInvalidation(target pushClient) {
 
 // TestClientThatRevokesItself checks that the commands up to the revoking one still run, and that tracking ends.
 func TestClientThatRevokesItself(t *testing.T) {
-	for _, revoke := range []string{"CLIENT KILL USER bob SKIPME no", "ACL DELUSER bob"} {
-		testutil.RunBubble(t, revoke, func(t *testing.T) {
-			s := newRevokingSite(t, revocations["user"])
-			target := s.redirectInvalidations("BCAST PREFIX login")
-			s.sendBehindPages(stallingPages, "INCR n\r\nMULTI\r\n"+revoke+"\r\nINCR n\r\nEXEC\r\nINCR n\r\n")
-			s.wantNoInvalidation(target)
-			const want = "\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n"
-			if got := s.client.Rest(); !strings.HasSuffix(got, want) {
-				t.Errorf("the replies end with %q, want %q", got[max(0, len(got)-len(want)):], want)
-			}
-			s.admin.do("GET n", "2")
-		})
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRevokingSite(t, revocations["kill"])
+		revoke := "CLIENT KILL ID " + s.client.clientID() + " SKIPME no"
+		target := s.redirectInvalidations("BCAST PREFIX login")
+		s.sendBehindPages(stallingPages, "INCR n\r\nMULTI\r\n"+revoke+"\r\nINCR n\r\nEXEC\r\nINCR n\r\n")
+		s.wantNoInvalidation(target)
+		const want = "\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n"
+		if got := s.client.Rest(); !strings.HasSuffix(got, want) {
+			t.Errorf("the replies end with %q, want %q", got[max(0, len(got)-len(want)):], want)
+		}
+		s.admin.do("GET n", "2")
+	})
 }

@@ -13,9 +13,6 @@ import (
 const flaggedData = `DC.SET login 5000000 x 1; DC.SET forever 0 y 4294967295; SET plain z;
 	XADD jobs 1-1 a b; XGROUP CREATE jobs workers 0; XREADGROUP GROUP workers one STREAMS jobs >`
 
-// readOnlyUser has the rules that from-redis.md gives. It may not send MULTI.
-const readOnlyUser = "~* +@read +select +info +function|list"
-
 // A rewritingLink passes each write of a Conn to rewrite, and sends the result.
 type rewritingLink struct {
 	net.Conn
@@ -44,12 +41,12 @@ func expectFlagsUnchecked(t *testing.T, job *Job, want bool) {
 }
 
 func TestCopyKeepsClientFlags(t *testing.T) {
-	for name, rules := range map[string]string{"with MULTI": "~* +@all", "without MULTI": readOnlyUser} {
+	for name, forbidden := range map[string][]string{"with MULTI": nil, "without MULTI": {"MULTI", "EXEC", "DISCARD"}} {
 		t.Run(name, func(t *testing.T) {
 			job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 			execute(t, job.Source, flaggedData)
 			execute(t, job.Target, "DC.SET plain 0 z 7")
-			logInWith(t, job.Source, rules)
+			job.Source = restricted(job.Source, forbidCommands(forbidden...))
 			warnings := recordWarnings(&job)
 			expectProblems(t, job.Copy)
 			expectFlagsUnchecked(t, &job, false)
@@ -87,7 +84,7 @@ func TestValuesAreNotCopiedWithoutTheirFlags(t *testing.T) {
 func TestTargetThatForbidsWritingFlagsFailsTheCopy(t *testing.T) {
 	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 	execute(t, job.Source, "DC.SET login 0 x 1; SET plain z")
-	logInWith(t, job.Target, "~* +@all -@dangerous +info")
+	job.Target = restricted(job.Target, forbidCommands("DC.SET", "RESTORE"))
 	expectProblems(t, job.Copy, errCommandForbidden)
 	expectReply(t, job.Target, "SCAN 0 COUNT 1000", "[0 [plain]]")
 }
@@ -106,10 +103,7 @@ func TestFlagsInTargetDifferFromRedis(t *testing.T) {
 func TestHiddenFlagsAreReportedAsUnchecked(t *testing.T) {
 	for warning, hide := range map[string]func(*testing.T, *Conn) *Conn{
 		"does not know DC.FLAGS": func(_ *testing.T, c *Conn) *Conn { return asOlderRelease(c) },
-		"may not send DC.FLAGS": func(t *testing.T, c *Conn) *Conn {
-			logInWith(t, c, "~* +@all -dc.flags")
-			return c
-		},
+		"may not send DC.FLAGS":  func(_ *testing.T, c *Conn) *Conn { return restricted(c, forbidCommands("DC.FLAGS")) },
 	} {
 		t.Run(warning, func(t *testing.T) {
 			hidden := startDistcache(t)
@@ -180,7 +174,7 @@ func TestValueWithUnknownFlagsIsNotRead(t *testing.T) {
 func TestKeyWithForbiddenFlagsFailsTheCopy(t *testing.T) {
 	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 	execute(t, job.Source, "DC.SET login 0 x 1; DC.SET other 0 y 1")
-	logInWith(t, job.Source, "~login +@all")
+	job.Source = restricted(job.Source, forbidKeys("other"))
 	expectProblems(t, job.Copy, "NOPERM")
 	expectReply(t, job.Target, "KEYS *", "[login]")
 }

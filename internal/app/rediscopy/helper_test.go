@@ -121,11 +121,5 @@ func expectWarning(t *testing.T, warnings *strings.Builder, want string) {
 	}
 }
 
-// logInWith makes c use a new Redis user with the given ACL rules.
-func logInWith(t *testing.T, c *Conn, rules string) {
-	t.Helper()
-	execute(t, c, "ACL SETUSER copier on >secret "+rules+"; AUTH copier secret")
-}
-
 // library is the source code of a function library.
 const library = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"

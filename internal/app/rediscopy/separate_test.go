@@ -48,17 +48,21 @@ func TestLaggingSourceOfTheSameClusterIsRefused(t *testing.T) {
 }
 
 func TestUsersWhoCannotUseTheMarkerCopyWithAWarning(t *testing.T) {
-	for name, test := range map[string]struct{ source, target, warning string }{
-		"unrestricted":       {"~* +@all", "~* +@all", ""},
-		"source's keys":      {"~login +@all", "~* +@all", "the source may not read all of database 0"},
-		"target's keys":      {"~* +@all", "~login +@all", "the same cluster, because distcache refused DEL"},
-		"target without DEL": {"~* +@all", "~* +@all -del", "the same cluster, because distcache refused DEL"},
+	unrestricted, noMarker := forbidCommands(), forbidKeys(markerPrefix)
+	for name, test := range map[string]struct {
+		source, target restriction
+		warning        string
+	}{
+		"unrestricted":       {unrestricted, unrestricted, ""},
+		"source's keys":      {noMarker, unrestricted, "the source may not read all of database 0"},
+		"target's keys":      {unrestricted, noMarker, "the same cluster, because distcache refused DEL"},
+		"target without DEL": {unrestricted, forbidCommands("DEL"), "the same cluster, because distcache refused DEL"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 			execute(t, job.Source, "DC.SET login 0 x 1")
-			logInWith(t, job.Source, test.source)
-			logInWith(t, job.Target, test.target)
+			job.Source = restricted(job.Source, test.source)
+			job.Target = restricted(job.Target, test.target)
 			warnings := recordWarnings(&job)
 			expectProblems(t, job.Copy)
 			expectWarning(t, warnings, test.warning)

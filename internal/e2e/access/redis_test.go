@@ -61,8 +61,8 @@ var (
 	// unrestrictedCommands change data of all applications. A restricted client may never send them.
 	unrestrictedCommands = examples(`FLUSHALL; FUNCTION DELETE lib; FUNCTION FLUSH; FUNCTION LOAD REPLACE $library--`)
 	// serverCommands concern the other clients of a server. A node refuses them to a restricted client.
-	serverCommands = examples(`ACL DELUSER u; ACL GETUSER default; ACL LIST; ACL SETUSER u; ACL USERS
-		CLIENT KILL ID 99999; CLIENT UNBLOCK 99999; CONFIG RESETSTAT; CONFIG SET notify-keyspace-events KA
+	serverCommands = examples(`CLIENT KILL ID 99999; CLIENT UNBLOCK 99999
+		CONFIG RESETSTAT; CONFIG SET notify-keyspace-events KA
 		FUNCTION KILL; FUNCTION STATS; SCRIPT FLUSH; SCRIPT KILL; SENTINEL FAILOVER m`)
 	// harmlessCommands are allowed for every client that has any rights. Their replies omit what it may not read.
 	harmlessCommands = examples(`PUBSUB CHANNELS; PUBSUB NUMPAT; PUBSUB NUMSUB blog:a; PUBSUB SHARDCHANNELS
@@ -408,7 +408,7 @@ func TestRedisCommandsThatNameASecondDatabase(t *testing.T) {
 func TestQueuedServerCommandIsCheckedAtExec(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
-		c := s.direct("root").connect("MULTI", "ACL SETUSER planted on nopass")
+		c := s.direct("root").connect("MULTI", "CONFIG RESETSTAT")
 		s.allow("root", databases(3))
 		c.want("EXEC", "-EXECABORT Transaction discarded because of: NOPERM")
 	})

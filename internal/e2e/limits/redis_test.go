@@ -178,13 +178,12 @@ multi ; set OWN BIG ; set OWN BIG ; set OWN BIG ; exec
 multi ; get STRING ; get STRING ; get STRING ; command ; exec
 ! multi ; setbit OWN 33000000 1 ; copy OWN a ; copy OWN b ; copy OWN c ; copy OWN d ; copy OWN e ; exec
 watch 30000*k%
-ping,echo,config|get,acl|getuser BIG
+ping,echo,config|get BIG
 command|info,command|docs 65000*zrevrangebyscore
 command|getkeys,command|getkeysandflags mget 65000*k%
-! client|setname,client|reply,client|unblock,client|no-evict,acl|cat,acl|setuser BIG
+! client|setname,client|reply,client|unblock,client|no-evict,acl|cat BIG
 ! client|setinfo,config|set lib-name BIG
-client|getname,client|id,client|info,client|list,acl|whoami,acl|users,acl|list
-acl|deluser 65000*%
+client|getname,client|id,client|info,client|list,acl|whoami
 acl|help,function|help,xgroup|help,xinfo|help
 publish,spublish OWN BIG
 ! subscribe,psubscribe,ssubscribe,client|tracking,client|caching,client|kill,pubsub BIG
