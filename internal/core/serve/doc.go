@@ -26,7 +26,8 @@
 // If a large response does not fit the output buffer limit, its request is deferred until clients have read earlier
 // responses ([Call.HasRoom]). The response is not kept in the meantime: the request is executed again.
 //
-// A request may also outlast its timeout, to wait for a store that does not respond (waiting.go).
+// A request may also outlast its timeout, to wait for a store that does not respond (waiting.go). But a request
+// that has waited in the network for a paused or cut-off server is not executed (absence.go).
 //
 // A server may also send pushes: messages that no request asked for, such as those of a subscription ([Conn.Push]).
 //

@@ -1,0 +1,31 @@
+package raftstore
+
+import (
+	"time"
+
+	"github.com/distcache/distcache/internal/core/serve"
+)
+
+// This file tells a node's front ends when the node is cut off, so that they can fence off late writes; see
+// internal/core/serve/absence.go.
+
+var _ serve.Member = forwarder{}
+
+// HasOtherVoters implements [serve.Member].
+func (f forwarder) HasOtherVoters() bool { return !f.node.Load().Raft.SoleVoter() }
+
+// LeaderlessSince implements [serve.Member].
+func (f forwarder) LeaderlessSince() time.Time { return f.node.Load().catchUp.Load().leaderlessSince }
+
+// noteLeaderless records the result err of a readiness check that began at the given time.
+func (n *node) noteLeaderless(began time.Time, err error) {
+	n.updateCatchUp(func(s *catchUpStatus) {
+		hasHadLeader := s.leaderIndex > 0
+		switch {
+		case notReadyCause(err) != causeNoLeader:
+			s.leaderlessSince = time.Time{}
+		case s.leaderlessSince.IsZero() && hasHadLeader:
+			s.leaderlessSince = began
+		}
+	})
+}
