@@ -39,8 +39,8 @@ var ErrNoHistory = recoverer.ErrNoHistory
 // survivor, with the same members, before starting any of them.
 //
 // Later writes get record versions that were never used, even by log entries that only the lost members had, because a
-// client may still hold such a version. With two survivors, this guarantee requires that the cluster had reached this
-// release's format level. At an older level, versions are derived from the survivors' logs and the time.
+// client may still hold such a version. With two survivors, this guarantee requires data of level 10 or above. At level
+// 9, versions are derived from the survivors' logs and the time.
 //
 // After a crash during Recover, the directory holds the old node, the recovered node, or a node that must be recovered
 // again. Recover returns ErrInUse, ErrForeign, ErrLeft, ErrNoHistory, ErrRefused if members is invalid, or a file

@@ -65,7 +65,7 @@ func status(ctx context.Context, c *call) error {
 	if s.Doing != "" {
 		line("in progress", "%s", sanitize(s.Doing))
 	}
-	if s.Version != "" { // nodes of older versions report neither version nor uptime
+	if s.Version != "" { // An embedded node may have no version.
 		line("version", "%s, up %s", sanitize(s.Version), formatSeconds(s.Uptime))
 	}
 	if s.Certificate != "" && s.Expires != nil {
@@ -130,7 +130,7 @@ func formatState(s raftstore.Status) string {
 // logKindSuffix returns the kind of the Raft log in parentheses, such as " (wal)", to print after the log's size.
 func logKindSuffix(s raftstore.Status) string {
 	if s.LogKind == "" {
-		return "" // Nodes of older versions do not report the kind of Raft log.
+		return "" // An in-memory server has no Raft log.
 	}
 	return " (" + sanitize(s.LogKind) + ")"
 }

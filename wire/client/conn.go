@@ -234,8 +234,8 @@ func (c *Conn) askFarewell() {
 // Learn asks the server which operations it supports, and waits for the response. Call [Conn.StateOps] afterwards to
 // get the result. The same request also asks the server to announce its shutdown; see [Conn.AskFarewell].
 //
-// Learn returns nil if the server has responded, even if the server is too old to list its operations. If the
-// connection is lost before the response, the error matches [ErrNotSent].
+// Learn returns nil if the server has responded, even if it is the original C server, which does not list its
+// operations. If the connection is lost before the response, the error matches [ErrNotSent].
 func (c *Conn) Learn(ctx context.Context) error {
 	for {
 		// Sending on c.slots reserves capacity for the query. If the query has already been sent, use a nil channel

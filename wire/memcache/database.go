@@ -91,10 +91,10 @@ func (h *handler) getNow(o *op) bool {
 	return true
 }
 
-// reportMissingDatabase tells the operator that the command has failed because the cluster is too old to have the
+// reportMissingDatabase tells the operator that the command has failed because a custom store does not have the
 // client's database. The client sees only a temporary failure.
 func (o *op) reportMissingDatabase() {
-	o.s.refusalLog.WarnOf("database", "memcached command refused, because a node or proxy is too old for databases "+
-		"other than 0; finish the upgrade", "database", o.db)
+	o.s.refusalLog.WarnOf("database", "memcached command refused, because the custom store has only database 0; "+
+		"implement store.Keyspace", "database", o.db)
 	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.NotYet, Command: o.command.String()}, 1)
 }

@@ -61,7 +61,7 @@ func (s *Server) notificationsFor(cl class, name string) notifySelection {
 }
 
 // defaultCodes maps each kind of event to the notification that is sent if the event has no notification codes. A write
-// has no codes below cluster level 12, or if it comes from an older proxy or from a Go program.
+// has no codes if it comes from a Go program, or if a custom store does not keep them.
 var defaultCodes = map[wire.Kinds]notify.Code{wire.Stored: notify.Set, wire.Deleted: notify.Del,
 	wire.Moved: notify.RenameFrom, wire.Expired: notify.Expired, wire.Evicted: notify.Evicted}
 

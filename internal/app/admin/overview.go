@@ -18,7 +18,7 @@ type Overview struct {
 	Version string `json:"version,omitempty"`
 	Leader  string `json:"leader,omitempty"` // empty if there is no leader
 	Term    uint64 `json:"term"`
-	// Summary is a sentence or two that says whether the cluster is serving clients. Older nodes omit it.
+	// Summary is a sentence or two that says whether the cluster is serving clients.
 	Summary string `json:"summary"`
 	// Problems lists the cluster's problems, starting with the most likely cause of failed or slow requests. Warnings
 	// come last. The list is empty if the cluster is healthy.
@@ -27,7 +27,7 @@ type Overview struct {
 	Slowest  []loadstats.Slow    `json:"slowest"` // slowest requests of the last minute
 	// Databases holds the usage and limits of the databases that are in use.
 	Databases raftstore.Databases `json:"databases,omitempty"`
-	// Usage says how full the whole store is. Older nodes omit it.
+	// Usage says how full the whole store is.
 	Usage *Usage `json:"usage,omitempty"`
 }
 
@@ -129,7 +129,7 @@ func FailingRequests(node string, r *loadstats.Recent) []loadstats.Problem {
 // starvation, a slow disk or a slow network. members is the whole cluster, for comparison.
 func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found []loadstats.Problem) {
 	r := m.Recent
-	if r == nil { // the member is unreachable, or too old to report statistics
+	if r == nil { // the member is unreachable, or has not measured its load yet
 		return nil
 	}
 	warn := func(kind, format string, args ...any) { found = append(found, warning(m.Name, kind, format, args...)) }

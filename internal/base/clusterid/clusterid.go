@@ -26,7 +26,7 @@ func (id ID) String() string {
 }
 
 // An Info describes the cluster of one server. The zero Info describes a server that has no cluster ID, such as an
-// in-memory server or a node of an earlier release.
+// in-memory server or a server with a custom store.
 type Info struct {
 	ID          ID
 	Predecessor ID // Predecessor is the cluster from whose data this cluster was recovered, or 0.

@@ -144,7 +144,6 @@ type Problem struct {
 	Node string `json:"node,omitempty"`
 	Kind string `json:"kind"` // Kind is a stable identifier of the type of problem, for use by scripts.
 	Text string `json:"text"`
-	// Warning is true if the problem impairs neither the service nor its redundancy, as with a busy CPU. Version 0.3.0
-	// and earlier never set it.
+	// Warning is true if the problem impairs neither the service nor its redundancy, as with a busy CPU.
 	Warning bool `json:"warning,omitempty"`
 }

@@ -28,7 +28,7 @@ func Hash[K string | []byte](key K) uint64 {
 func Position(key string) uint64 { return Hash(key) >> (64 - CursorBits) }
 
 // All is a special count for a scan: it asks for all remaining keys in one atomic step. The step still stops early if
-// it reaches MaxExamined or MaxBytes, or if the server is too old to support All.
+// it reaches MaxExamined or MaxBytes, or if a custom store does not support All.
 const All = math.MaxInt32
 
 const (

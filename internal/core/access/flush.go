@@ -20,7 +20,7 @@ func CheckFlush(ctx context.Context, s store.Keyspace, db uint8) error {
 	switch status, isStatus := errors.AsType[wire.Status](err); {
 	case err == nil && records[0].Flags&(1<<db) != 0:
 		return nil
-	case err == nil, isStatus && status != wire.Disconnected: // Older servers refuse the unknown key in various ways.
+	case err == nil, isStatus && status != wire.Disconnected: // A custom store may refuse the key with any status.
 		return wire.NotOK
 	}
 	return err

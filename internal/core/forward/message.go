@@ -17,7 +17,7 @@ const (
 )
 
 // format starts every request. A leader declines other formats. Raise it whenever an encoding changes, or a command
-// gets a behavior that the leader of an earlier release would not give it.
+// gets a behavior that the leader of the previous release would not give it.
 const format = 1
 
 // A Request asks the leader to execute commands in order and in one commit. It is encoded as format and its fields.

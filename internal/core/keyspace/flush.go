@@ -18,7 +18,7 @@ func (t *Tx) EmptyExceptFunctions(db uint8) (kept int, err error) {
 	if err := t.Fetch([]store.Name{name}, true); err != nil {
 		return 0, err
 	}
-	if !t.Atomic() { // A cluster of the first release has no functions, and refuses a flush that depends on a read.
+	if !t.Atomic() { // A legacy store has no functions, and refuses a flush that depends on a read.
 		return 0, t.Empty(db)
 	}
 	functions, err := t.Get(name)

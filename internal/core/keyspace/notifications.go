@@ -17,9 +17,9 @@ import (
 //  2. A notification is added to the commit's last part so far, if that part names the same record. Otherwise it gets a
 //     part of its own, which checks nothing. So the usual notification costs one or two bytes.
 //  3. Every write in a commit with notifications has at least the code notify.None. Watchers take a write without codes
-//     for a write of an older release.
-//  4. Notifications never make a transaction fail for its size. If the store is too old for them, or if they do not fit
-//     into the commit of a single transaction, the commit is sent without any.
+//     for a write of a program that sends no notifications.
+//  4. Notifications never make a transaction fail for its size. If the store does not support them, or if they do not
+//     fit into the commit of a single transaction, the commit is sent without any.
 
 const (
 	// maxNotificationBytes limits the memory that the notifications of one batch need.

@@ -3,7 +3,7 @@ package remote
 import "github.com/distcache/distcache/wire"
 
 // IsFull reports whether response refuses a STORE request because the store is full. Such a response has the status
-// Disconnected, which all clients know, followed by the status Full, which older clients ignore.
+// Disconnected, which all clients know, followed by the status Full, which a client may ignore.
 func IsFull(op wire.Op, response []byte) bool {
 	if op != wire.OpStore || len(response) != 2 {
 		return false

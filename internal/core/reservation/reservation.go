@@ -13,8 +13,8 @@
 //
 // Reservations need no new request type. A [Marker] is the name of a record that never exists. A READ with
 // store.ToChange that includes a marker reserves the other records of that READ. A commit that includes a check of the
-// marker belongs to the holder and is not delayed. An older server that does not support reservations sees only a
-// missing record.
+// marker belongs to the holder and is not delayed. A store that does not support reservations sees only a missing
+// record.
 package reservation
 
 import (

@@ -85,9 +85,8 @@ func handoverRound(c *client) bool {
 	return checked.Load()
 }
 
-// flushRound checks that an acknowledged FLUSHDB really empties Redis database 4. It catches a node that wrongly
-// believes that its cluster still runs the first release. That release has only database 0, so such a node would
-// acknowledge the command and do nothing.
+// flushRound checks that an acknowledged FLUSHDB really empties Redis database 4. It catches a server that mistakes its
+// store for one that has only database 0. Such a server would acknowledge the command and do nothing.
 func flushRound(c *client) bool {
 	c.db = 4
 	if _, err := c.do(c.anywhere(), command{"SET", c.key, "v"}); err != nil {

@@ -25,7 +25,7 @@ const (
 	StaleResponse   = "stale response"   // a command missed a write that was acknowledged before it was sent
 	NotSerializable = "not serializable" // transactions have no serial order that agrees with real time
 	WrongOutcome    = "wrong outcome"    // a write was applied twice, or was applied although it was refused
-	OldLevel        = "old level"        // a node behaved as if the cluster had a member of an older release
+	OldLevel        = "old level"        // a node behaved as if its store lacked a feature
 	NotOnce         = "not exactly once" // a queue item was lost or delivered twice
 	Phantom         = "phantom"          // KEYS, SCAN or DBSIZE returned a set of keys that was not current
 	CannotDrain     = "cannot drain"     // a command that shrinks a value was refused for lack of space

@@ -8,7 +8,7 @@ import (
 )
 
 // These constants limit how many records AwaitSet scans each time it looks for TLS ticket keys. The limit matters only
-// with nodes of older releases, which also scan the clients' records. A longer scan continues at the next attempt.
+// with stores that also scan the clients' records. A longer scan continues at the next attempt.
 const (
 	searchSteps = 4
 	searchCount = 1000 // records per scan step
