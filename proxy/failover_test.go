@@ -31,7 +31,7 @@ func TestServerDies(t *testing.T) {
 // servers run an old release that cannot deduplicate retries.
 func TestServerOfFirstReleaseDies(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
-		firstRelease(w.servers...)
+		withoutRequestIDs(w.servers...)
 		testServerDies(t, w, wire.Disconnected)
 		if s := w.Status(); s.Unknown != 2 || s.Again != 2 {
 			t.Errorf("unexpected status: %+v", s)

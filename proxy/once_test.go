@@ -74,7 +74,7 @@ func TestClientSessionExpiresDuringRetry(t *testing.T) {
 func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
-		firstRelease(b)
+		withoutRequestIDs(b)
 		w.closeAfterWrites(a)
 		(<-w.begin(wire.OpAdd, "x")).want(t, wire.Disconnected, 0)
 		w.wantUsed("b")
@@ -164,7 +164,7 @@ func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
-		firstRelease(b)
+		withoutRequestIDs(b)
 		resume := make(chan struct{})
 		a.set(func(wire.Op, []byte) action {
 			<-resume

@@ -51,7 +51,7 @@ func TestStatusOfLevels(t *testing.T) {
 	risen := raftstore.Status{}
 	risen.Level, risen.ReadsLevel = 10, 10
 	for want, s := range map[string]raftstore.Status{
-		"":   {Process: raftstore.Process{Level: 9, ReadsLevel: 9}},
+		"":   {Role: admin.RoleMemory},
 		"10": risen,
 		"9, could be 10: n1 reads 9, n3 holds it": held,
 	} {

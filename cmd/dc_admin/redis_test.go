@@ -114,10 +114,10 @@ func TestRedisCopyRefusesOneCluster(t *testing.T) {
 		"-db", "0", "-target-db", "1")
 }
 
-// An olderRelease is a listener on whose connections DC.FLAGS is an unknown command.
-type olderRelease struct{ net.Listener }
+// An unknownServer is a listener on whose connections DC.FLAGS is an unknown command.
+type unknownServer struct{ net.Listener }
 
-func (l olderRelease) Accept() (net.Conn, error) {
+func (l unknownServer) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	return olderConn{conn}, err
 }
@@ -135,7 +135,7 @@ func TestRedisCompareSaysThatFlagsAreUnchecked(t *testing.T) {
 	t.Cleanup(func() { records.Close() })
 	server, err := resp.New(resp.Config{Store: records})
 	testutil.OK(t, err)
-	source := olderRelease{testutil.Listen(t, "tcp")}
+	source := unknownServer{testutil.Listen(t, "tcp")}
 	testutil.Serve(t, source, server)
 	args := []string{"redis", "compare", source.Addr().String(), serveRedis(t, 1, "")}
 	code, out, notes := runWithStatus(t, args...)

@@ -12,7 +12,6 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/proxy"
-	"github.com/distcache/distcache/raftstore"
 )
 
 // redisClientTimeout is twice the longest timeout of a server, as workload.Config requires.
@@ -65,7 +64,7 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 func (s *schedule) awaitLevel(n *procs.Server) {
 	testutil.Eventually(s.t, n.Name+" is at this build's level", func() bool {
 		st, err := n.Status(s.ctx)
-		return err == nil && st.Level > raftstore.FirstLevel && st.Level == st.ReadsLevel
+		return err == nil && st.Level > 0 && st.Level == st.ReadsLevel
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/core/symptom"
-	"github.com/distcache/distcache/raftstore"
 )
 
 func TestFailuresAreRemembered(t *testing.T) {
@@ -38,19 +37,5 @@ func TestFailuresAreRemembered(t *testing.T) {
 				t.Errorf("%s: the symptoms %q remain", name, got)
 			}
 		})
-	}
-}
-
-func TestFailuresAreReportedOnce(t *testing.T) {
-	load := loadstats.Recent{Requests: loadstats.Requests{Rate: 100, Failed: 100}}
-	members := []raftstore.Member{{Name: "n1", Process: raftstore.Process{Recent: &load}}}
-	if got := FailureWarnings(members); len(got) != 1 {
-		t.Errorf("an older node has the warnings %v", got)
-	}
-	tracker := symptom.NewTracker()
-	new(FailureRecorder).Record(tracker, &load)
-	load.Warnings = tracker.Warnings()
-	if got := FailureWarnings(members); len(got) != 0 {
-		t.Errorf("the node's own warning is repeated: %v", got)
 	}
 }

@@ -30,9 +30,6 @@ const (
 	retryInterval = 100 * time.Millisecond
 	// probeInterval is how often the hub asks whether a store without a change feed has been upgraded.
 	probeInterval = time.Second
-	// unsupportedTimeout is how long the hub keeps its position while the store rejects requests for events as unknown.
-	// A proxy may reach a server of an older release for a short time during a failover.
-	unsupportedTimeout = 5 * time.Second
 	// maxAbandoned is how many requests in a row the hub abandons before it makes its filter coarser. Otherwise a
 	// steady stream of new subscriptions could keep every request from finishing.
 	maxAbandoned = 8
@@ -161,7 +158,6 @@ var errAbandoned = errors.New("the request was abandoned")
 // run requests and distributes events until the hub is closed or has no subscriptions.
 func (h *Hub) run() {
 	abandoned := 0
-	supported := time.Now()
 	succeeded := time.Now()
 	for h.ctx.Err() == nil && h.sweep() {
 		err := h.advance(abandoned >= maxAbandoned)
@@ -171,10 +167,6 @@ func (h *Hub) run() {
 		}
 		abandoned = 0
 		h.failing.Store(err != nil)
-		unsupported := errors.Is(err, wire.UnknownRequest)
-		if !unsupported {
-			supported = time.Now()
-		}
 		switch {
 		case err == nil, h.ctx.Err() != nil:
 			succeeded = time.Now()
@@ -182,11 +174,9 @@ func (h *Hub) run() {
 			h.losePosition(false)
 		case errors.Is(err, wire.Denied):
 			h.handleRefusal()
-		case unsupported:
-			if time.Since(supported) >= unsupportedTimeout {
-				h.losePosition(true)
-			}
-			h.awaitUpgrade()
+		case errors.Is(err, wire.UnknownRequest):
+			h.losePosition(true)
+			h.awaitSupport()
 		default:
 			h.cfg.Log.Warn("cannot get events from the store", "error", err)
 			if time.Since(succeeded) >= h.cfg.OutageTimeout {
@@ -370,9 +360,9 @@ func (h *Hub) fail() {
 	h.pollQueues()
 }
 
-// awaitUpgrade serves the clients without events until it is time to ask the store again: after probeInterval, or as
+// awaitSupport serves the clients without events until it is time to ask the store again: after probeInterval, or as
 // soon as the hub has a position.
-func (h *Hub) awaitUpgrade() {
+func (h *Hub) awaitSupport() {
 	for began := time.Now(); h.ctx.Err() == nil && time.Since(began) < probeInterval; {
 		h.fail()
 		h.mu.Lock()

@@ -79,7 +79,7 @@ func TestSetExpiry(t *testing.T) {
 		"after a write":      {touchStore{}, steps{appendX, expire}, "valuex", 5, 6},
 		"before a rollback":  {touchStore{}, steps{expire, undone}, "value", 5, 0},
 		"with a conflict":    {touchStore{}, steps{expire, overtaken, appendX}, "newx", 6, 4},
-		"on an older store":  {touchStore{narrow: true}, steps{expire}, "value", 5, 5},
+		"on a narrow store":  {touchStore{narrow: true}, steps{expire}, "value", 5, 5},
 		"refused by a store": {touchStore{refuses: true}, steps{expire}, "value", 5, 5},
 	} {
 		_, counting := newEngine(t)

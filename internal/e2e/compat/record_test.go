@@ -142,8 +142,11 @@ func (r recorder) newestLevel(s *procs.Server) int {
 	return st.Level
 }
 
+// firstLevel is the cluster level of the first release.
+const firstLevel = 9
+
 // hasKeyspace reports whether the release that s runs supports Redis databases, data types and transactions.
-func (r recorder) hasKeyspace(s *procs.Server) bool { return r.newestLevel(s) > raftstore.FirstLevel }
+func (r recorder) hasKeyspace(s *procs.Server) bool { return r.newestLevel(s) > firstLevel }
 
 // redisFlags returns the flags that make a server listen for Redis clients, and that address.
 func (r recorder) redisFlags() (flags []string, address string) {

@@ -39,7 +39,7 @@ func TestFullStore(t *testing.T) {
 	}
 }
 
-// TestFullStoreKeepsItsStatus checks the status that older clients get for a STORE on a full store.
+// TestFullStoreKeepsItsStatus checks the status that clients without request IDs get for a STORE on a full store.
 func TestFullStoreKeepsItsStatus(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		_, at := serve(t, startFullNode(t))

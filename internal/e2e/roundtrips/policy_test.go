@@ -30,7 +30,7 @@ func TestReadsWithoutAWitness(t *testing.T) {
 		"five voters":     {options{nodes: 5}, ordinaryRead},
 		"keep order":      {options{keepOrder: true}, ordinaryRead},
 		"reads leader":    {options{reads: raftstore.ReadLeader}, 1},
-		"older leader":    {options{wrapped: func(isLeader bool) bool { return isLeader }}, ordinaryRead},
+		"wrapped leader":  {options{wrapped: func(isLeader bool) bool { return isLeader }}, ordinaryRead},
 		"older followers": {options{wrapped: func(isLeader bool) bool { return !isLeader }}, ordinaryRead},
 	} {
 		t.Run(name, func(t *testing.T) {

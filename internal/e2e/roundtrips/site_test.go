@@ -103,7 +103,7 @@ type options struct {
 	nodes     int // the default is 3
 	reads     raftstore.ReadMode
 	keepOrder bool // whether the proxy stays with the first server of its list, which is a follower
-	// wrapped selects the nodes whose servers get a wrapped store. Like an older release, they know no witnesses.
+	// wrapped selects the nodes whose servers get a wrapped store. They know no witnesses.
 	wrapped func(isLeader bool) bool
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// leaderNamed returns the response of a node that leads its own cluster. An earlier release sends no standing.
+// leaderNamed returns the response of a node that leads its own cluster. A node sends no standing to a member.
 func leaderNamed(name string, standing *probe.Standing) (h probed) {
 	h.ID, h.Phase, h.Standing = serverid.New(name, "00000001"), datadir.PhaseMember, standing
 	h.Leader.ID = h.ID
@@ -35,6 +35,7 @@ func TestChooseJoinTarget(t *testing.T) {
 		"names among nodes with grants":           {other: alsoGranting, want: granting},
 		"names if this node has grants":           {other: granting, want: empty, ownGrant: time.Now()},
 		"data before grants":                      {other: granting, want: withData},
+		"this node's cluster before data":         {other: withData, want: leaderNamed("g", nil)},
 		"a recovered node before its old cluster": {other: oldMember, want: recovered},
 	} {
 		m := &Member{Options: &Options{Replica: &replica.Replica{ID: "z/00000001"}}, admission: &admission{}}
@@ -46,9 +47,9 @@ func TestChooseJoinTarget(t *testing.T) {
 	}
 }
 
-// TestEarlierReleaseMayHaveData checks that a node which does not report its standing is not taken for empty. Otherwise
-// "join -discard" would refuse to join its cluster.
-func TestEarlierReleaseMayHaveData(t *testing.T) {
+// TestNodeWithoutStandingMayHaveData checks that a node which does not report its standing is not taken for empty.
+// Otherwise "join -discard" would refuse to join its cluster.
+func TestNodeWithoutStandingMayHaveData(t *testing.T) {
 	for standing, want := range map[*probe.Standing]bool{nil: true, {HasData: true}: true, {}: false} {
 		if got := leaderNamed("a", standing).mayHaveData(); got != want {
 			t.Errorf("%+v: got %t, want %t", standing, got, want)

@@ -97,7 +97,7 @@ func (l *ledger) largestBy(size func(Space) int64) Space {
 func (r refusal) describe(at Space, isDiskLimit DiskLimitFunc) string {
 	switch {
 	case r.kind == expiresTooSoon:
-		return "it is full of keys that expire later; raise the limit, or finish the upgrade"
+		return "it is full of keys that expire later; raise the limit"
 	case !r.isOwn:
 		return r.describeClusterLimit(isDiskLimit)
 	case r.holder != at:
