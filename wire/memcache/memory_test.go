@@ -10,6 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -32,8 +33,13 @@ func TestRefusalWithoutMemory(t *testing.T) {
 		testutil.OK(t, pool.Take(t.Context(), pool.Limit()))
 		c := fronttest.Dial(t, l.Addr().String())
 		for _, line := range []string{"set a 0 0 262144", "ms a 262144"} {
+			_, err := m.Put(t.Context(), []byte("a"), wire.Record{Value: []byte("old")}, wire.Condition{})
+			testutil.OK(t, err)
 			c.Send(line + "\r\n" + value + "\r\nmn\r\n")
 			c.Want("SERVER_ERROR out of memory storing object\r\nMN\r\n")
+			if m.Len() != 0 {
+				t.Errorf("%s: the refused set has left the old value", line)
+			}
 		}
 		c = fronttest.Dial(t, l.Addr().String())
 		c.Send("\x80\x01\x00\x01\x08\x00\x00\x00\x00\x04\x00\x09" + strings.Repeat("\x00", 20) + "a" + value +

@@ -1,8 +1,12 @@
 package memcache
 
-import "github.com/distcache/distcache/wire/store"
+import (
+	"context"
 
-// This file tells package keyspace how to retry the commands of a pipeline that a full store has refused.
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file tells package keyspace what to do with the commands that a full store has refused.
 
 // MayAdd implements [keyspace.Command].
 func (o *op) MayAdd() bool {
@@ -15,3 +19,13 @@ func (o *op) MayAdd() bool {
 
 // Refused implements [keyspace.Command].
 func (o *op) Refused() bool { return o.outcome.err == store.ErrFull }
+
+// NeedsCleanup reports whether the command is a set that has been refused, and has yet to delete the old value. It
+// implements [keyspace.Cleaner].
+func (o *op) NeedsCleanup() bool { return o.Refused() && o.isPlainSet() && o.refusal == nil }
+
+// CleanUp deletes the old value of a refused set. It implements [keyspace.Cleaner].
+func (o *op) CleanUp(ctx context.Context) {
+	o.refusal = store.ErrFull
+	o.OnTxnDone(o.s.engine.Do(ctx, o.newTxn()))
+}

@@ -2,6 +2,7 @@ package memcache_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -46,4 +47,46 @@ func TestPagesShareCommitsBesideARefusal(t *testing.T) {
 			t.Errorf("got %d store requests, want at most 15", n)
 		}
 	})
+}
+
+// refusesNewPrice is a full store, which refuses the value "new".
+type refusesNewPrice struct{ store.Keyspace }
+
+func (s refusesNewPrice) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
+	return s.Commit(ctx, []wire.Part{{Do: wire.DoStore, Key: key, Record: r, If: c}})
+}
+
+func (s refusesNewPrice) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	if slices.ContainsFunc(parts, func(p wire.Part) bool { return string(p.Value) == "new" }) {
+		return 0, store.ErrFull
+	}
+	return s.Keyspace.Commit(ctx, parts)
+}
+
+// TestRefusedSetDeletesTheOldValue checks that no client reads a value that it believes to have replaced. As in
+// memcached, the other storage commands keep the old value.
+func TestRefusedSetDeletesTheOldValue(t *testing.T) {
+	const refusal, miss, hit = "SERVER_ERROR out of memory storing object\r\n", "EN\r\n", "VA 3\r\nold\r\n"
+	farFuture := fmt.Sprint(uint32(1<<31 - 1)) // An absolute expiry time needs a transaction.
+	for request, want := range map[string]string{
+		"set price 0 0 3":                 refusal + miss,
+		"set price 0 " + farFuture + " 3": refusal + miss,
+		"ms price 3":                      refusal + miss,
+		"replace price 0 0 3":             refusal + hit,
+		"ms price 3 MR":                   refusal + hit,
+	} {
+		t.Run(request, func(t *testing.T) {
+			testutil.Bubble(t, func(t *testing.T) {
+				s := fronttest.NewRemote(t)
+				s.Keyspace = refusesNewPrice{s.Keyspace}
+				server, err := memcache.New(memcache.Config{Store: s})
+				testutil.OK(t, err)
+				client := fronttest.Host(t, server)()
+				client.Send("set price 0 0 3\r\nold\r\n")
+				client.Want("STORED\r\n")
+				client.Send(request + "\r\nnew\r\nmg price v\r\n") // The deletion precedes the next command.
+				client.Want(want)
+			})
+		})
+	}
 }
