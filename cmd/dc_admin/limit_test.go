@@ -58,3 +58,17 @@ func TestDeclaresCache(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallByteLimitNeedsAUnit(t *testing.T) {
+	for text, want := range map[string]int64{"0": 0, "512B": 512, "512 MiB": 512 << 20, "1048576": 1 << 20} {
+		if got, err := parseByteLimit(text); got != want || err != nil {
+			t.Errorf("%q: got %d and %v, want %d", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"512", "+512", "1048575"} {
+		err := run(t.Context(), []string{"limit", "1", "-max-bytes", text}, io.Discard, io.Discard)
+		if got := errorOutput(t, err); !strings.Contains(got, "needs a unit") {
+			t.Errorf("%q: got %q", text, got)
+		}
+	}
+}
