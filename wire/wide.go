@@ -173,7 +173,7 @@ func (p *Part) CheckWide() error {
 
 // hasValidWideFields reports whether the fields of p, a part of a wide CHANGE, are in range and agree with each other.
 func (p *Part) hasValidWideFields() bool {
-	isOutOfRange := p.Do > DoTouch || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion
+	isOutOfRange := p.Do > DoTouch || p.DB >= 2*Databases || p.Type >= numTypes || p.If.Validate() != nil
 	if isOutOfRange || len(p.Notifications) > MaxNotifications {
 		return false
 	}
