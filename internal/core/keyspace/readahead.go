@@ -1,6 +1,9 @@
 package keyspace
 
-import "github.com/distcache/distcache/wire/store"
+import (
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
 
 // This file implements read-ahead for groups of pipelined commands (pipeline.go). One response of the store holds at
 // most store.MaxRead bytes of values, and omits the other values. When a command of a group needs an omitted value, one
@@ -55,7 +58,7 @@ func (b *batch) readOmittedValues() error {
 	if len(names) < 2 || b.reserveMemory(expectedBytes) != nil {
 		return nil
 	}
-	names = readChunk(names)
+	names = readChunk(names, wire.MaxParts)
 	how := b.reads.mode(true)
 	records, err := b.fetch(names, how)
 	if err != nil {
