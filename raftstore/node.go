@@ -18,13 +18,20 @@ type node struct {
 }
 
 // logTimeAhead returns how many milliseconds the log time (the clock by which data expires) is ahead of the voters'
-// wall clocks. Callers use it to convert expiry times to wall-clock time for operators and backups.
+// wall clocks. Subtract it to convert a log time to a wall-clock time.
 //
-// It returns 0 if the difference is at most a second. It also returns 0 if the log time is behind, because the next log
-// entry corrects that.
+// The result is the lead that the state has recorded, so that a client's deadline converts back exactly. If that lead
+// is more than a second too short, as it is while one clock is still ahead, the result is the measured lead.
 func (n *node) logTimeAhead() int64 {
-	if d := -n.Clock.Behind(); d > logtime.MaxSkew {
-		return d.Milliseconds()
+	recorded, measured := int64(n.State.Lead()), -n.Clock.Behind().Milliseconds()
+	if measured > recorded+logtime.MaxSkew.Milliseconds() {
+		return measured
 	}
-	return 0
+	return recorded
+}
+
+// wallTime returns the time with which clients' deadlines are compared, in Unix milliseconds. It is the log time less
+// its recorded lead, or the median of the voters' clocks if that is later, because the next log entry then catches up.
+func (n *node) wallTime() int64 {
+	return int64(n.Clock.Read()) + max(n.Clock.Behind().Milliseconds(), -int64(n.State.Lead()))
 }

@@ -26,8 +26,8 @@
 // time in milliseconds and the sequence number, 8 big-endian bytes each; value.go describes its values. The "meta"
 // bucket holds the format, the applied index and term, the log time, the last sequence number, the client sessions and
 // their clock (clientsession.go), the generations in use (space.go), the version of each database's key set
-// (keyset.go), the running hash (hash.go), the starts of recent terms (terms.go) and the tombstones (tombstones.go).
-// Every value except the format has a checksum.
+// (keyset.go), the running hash (hash.go), the starts of recent terms (terms.go), the lead of the log time (lead.go)
+// and the tombstones (tombstones.go). Every value except the format has a checksum.
 //
 // From level.OutOfLine on, an item of more than half a page is written to a nested bucket of its own, so that changes
 // to its neighbors do not rewrite it. A file may mix both layouts, so read items only with package boltfile.
