@@ -21,7 +21,7 @@ import (
 
 const (
 	profileParts = "goroutine.pprof heap.pprof cpu.pprof"
-	statusParts  = "status.json overview.json metrics.txt"
+	statusParts  = "settings.json status.json overview.json metrics.txt"
 )
 
 // serveHandler serves handler on a Unix socket, and points DC_ADMIN_CONNECT at it.
@@ -89,7 +89,7 @@ func TestDebug(t *testing.T) {
 func TestDebugOfEarlierRelease(t *testing.T) {
 	for _, status := range []string{`{"node": "n1", "role": "leader"}`, `{"servers": []}`} {
 		serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodPost {
+			if strings.HasPrefix(r.URL.Path, "/v1/profile/") {
 				http.NotFound(w, r)
 				return
 			}
@@ -142,10 +142,10 @@ func interruptAt(t *testing.T, path string) context.Context {
 func TestInterruptedDebugKeepsTheProfiles(t *testing.T) {
 	for _, c := range []struct{ output, hangs, want string }{
 		{"new file", "/v1/profile/cpu", "goroutine.pprof heap.pprof"},
-		{"new file", "/v1/status", profileParts},
-		{"earlier file", "/v1/status", profileParts},
+		{"new file", "/v1/settings", profileParts},
+		{"earlier file", "/v1/settings", profileParts},
 		{"standard output", "/v1/profile/cpu", "goroutine.pprof heap.pprof"},
-		{"standard output", "/v1/overview", profileParts + " status.json"},
+		{"standard output", "/v1/overview", profileParts + " settings.json status.json"},
 	} {
 		t.Run(c.output+c.hangs, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "report.zip")

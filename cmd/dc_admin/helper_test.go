@@ -74,6 +74,12 @@ func serve(t *testing.T, node admin.Node) {
 		}
 		return nil
 	}))
+	switch node := node.(type) {
+	case admin.Memory:
+		s.HandleInspection(node.Records)
+	case storeNode:
+		s.HandleInspection(node.Store)
+	}
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {

@@ -18,17 +18,22 @@ import (
 func recordsCommand() *command {
 	return &command{
 		name:        "records",
-		operands:    "[get KEY | delete KEY] [-db N] [-prefix P]",
+		operands:    "[get KEY | delete KEY] [-db N] [-prefix P] [-summary]",
 		subcommands: []string{"get", "delete"},
-		summary:     "list, show or delete Redis and memcached keys",
+		summary:     "list, sum up, show or delete Redis and memcached keys",
 		about: `Lists the records (Redis and memcached keys) of one database, with their types and expiry times. At
 most -limit records are shown. memcached clients use database 0, unless -memcached-db gives their port
 another one. If the list is empty and -db is not given, standard error names the databases with keys.
 
   records                        list records in database 0
   records -db 1 -prefix cart:    list keys in database 1 with this prefix
+  records -summary               show what fills all databases, by prefix
   records get cart:17 -db 1      show one record; -with-data adds its value
   records delete cart:17 -db 1   delete the record
+
+-summary shows the number of keys, their size and the largest key for each prefix, such as "shop:cart:".
+It reads no values. Each key is in one line: a rare prefix counts for a shorter one, or for "(other)".
+With -prefix, the total is that of exactly this prefix, and the lines show the prefixes that extend it.
 
 With -with-data, a collection has one line per element: a hash's field and its value, a sorted set's
 member and its score, or the ID of a stream's entry and its fields and values.
@@ -44,6 +49,7 @@ the start of the key.`,
 
 type recordsOptions struct {
 	maxRecords uint64
+	summary    bool
 }
 
 func recordsFlags(set *config.Set, o *options) {
@@ -53,7 +59,9 @@ func recordsFlags(set *config.Set, o *options) {
 	set.Scope(config.Scope{Name: "the list of records", Matches: isList})
 	o.maxRecords = defaultListLimit
 	set.String(&o.prefix, "prefix", "P", "a prefix of a key", "list only keys with this prefix")
-	set.Count(&o.maxRecords, admin.MaxList, "limit", "maximum number of records to list")
+	set.Count(&o.maxRecords, admin.MaxList, "limit", "maximum number of records to list, or with -summary, "+
+		"of prefixes per database, which is 20 unless this flag is given")
+	set.Bool(&o.summary, "summary", "sum up the keys by prefix, in all databases unless -db is given")
 
 	set.Scope(config.Subcommand("records get"))
 	set.Bool(&o.withData, "with-data", "also show the value, which may be secret")
@@ -68,6 +76,9 @@ func records(ctx context.Context, c *call) error {
 		prefix, err := unquoteKey(c.prefix)
 		if err != nil {
 			return err
+		}
+		if c.summary {
+			return c.summarizeRecords(prefix)
 		}
 		return c.listRecords(ctx, db, prefix)
 	}

@@ -47,6 +47,7 @@ type options struct {
 	tickets    ticketOptions
 	daemon     *daemon.Options
 
+	settings []config.Setting         // the settings that were given
 	fromFile bool                     // a config file was given
 	reparse  func() (*options, error) // parses all settings again, for a reload
 }
@@ -102,6 +103,7 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 	if err := set.ParseFlags(args, stdout); err != nil {
 		return nil, err
 	}
+	opts.settings = set.Settings()
 	opts.fromFile = set.ConfigFile() != ""
 	if len(opts.servers) == 0 {
 		return nil, config.Usagef("-server is required: give a dc_server's address, such as -server cache1:9001")

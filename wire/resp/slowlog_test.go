@@ -53,9 +53,9 @@ func dialSlowDisk(t *testing.T, writeDelay time.Duration) replyClient {
 func TestSlowLogEntry(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c := dialSlowDisk(t, 20*time.Millisecond)
-		c.pipeline("CLIENT SETNAME shop; SET secret secret")
-		want := fmt.Sprintf("*1\r\n*6\r\n:0\r\n:%d\r\n:21000\r\n*1\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$4\r\nshop\r\n",
-			time.Now().Unix(), len(c.LocalAddr().String()), c.LocalAddr())
+		c.pipeline("CLIENT SETNAME shop; SET k secret")
+		want := fmt.Sprintf("*1\r\n*6\r\n:0\r\n:%d\r\n:21000\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$6\r\n(db 0)\r\n"+
+			"$%d\r\n%s\r\n$4\r\nshop\r\n", time.Now().Unix(), len(c.LocalAddr().String()), c.LocalAddr())
 		for _, hello := range []string{"HELLO 2", "HELLO 3"} {
 			c.pipeline(hello)
 			c.Send("SLOWLOG GET\r\n")
@@ -65,26 +65,35 @@ func TestSlowLogEntry(t *testing.T) {
 }
 
 func TestWhatTheSlowLogLists(t *testing.T) {
-	const eval, logAll = "EVAL " + slowScript + " 1 secret", "CONFIG SET slowlog-log-slower-than 0;"
+	const eval, logAll = "EVAL " + slowScript + " 1 n secret", "CONFIG SET slowlog-log-slower-than 0;"
 	for _, test := range []struct{ name, commands, want string }{
 		{"fast", "GET k; PING; HGETALL h", ""},
-		{"read", "CONFIG SET slowlog-log-slower-than 1000; GET k", "[GET]"},
-		{"subcommand", "XGROUP CREATE secret secret $ MKSTREAM", "[XGROUP CREATE]"},
-		{"script", eval, "[EVAL " + slowDigest + "]"},
-		{"digest", "SCRIPT LOAD " + slowScript + "; EVALSHA " + slowDigest + " 1 k", "[EVALSHA " + slowDigest + "]"},
+		{"read", "CONFIG SET slowlog-log-slower-than 1000; GET k", "[GET k (db 0)]"},
+		{"subcommand", "XGROUP CREATE s secret $ MKSTREAM", "[XGROUP CREATE s (db 0)]"},
+		{"script", eval, "[EVAL " + slowDigest + " n (db 0)]"},
+		{"digest", "SCRIPT LOAD " + slowScript + "; EVALSHA " + slowDigest + " 1 k",
+			"[EVALSHA " + slowDigest + " k (db 0)]"},
 		{"unknown digest", logAll + "EVALSHA " + slowDigest + " 0", "[EVALSHA]"},
-		{"transaction", "MULTI; SET k v;" + eval + "; EXEC", "[EXEC " + slowDigest + "]"},
-		{"pipeline", eval + strings.Repeat("; GET k", 200), "[EVAL " + slowDigest + "] [GET]"},
-		{"separate delays", "SET k v; CLIENT ID; SET k w", "[SET] [SET]"},
+		{"transaction", "MULTI; SET k v;" + eval + "; EXEC", "[EXEC " + slowDigest + " k (db 0)]"},
+		{"other database", "SELECT 3; MSET a secret b secret", "[MSET a (db 3)]"},
+		{"transaction that selects", "MULTI; PING; SELECT 2; SET k v; SELECT 4; EXEC", "[EXEC k (db 2)]"},
+		{"no key", "SELECT 3;" + logAll + "KEYS secret*", "[KEYS (db 3)]"},
+		{"cookie", "SET sess:0123456789abcdefghij:cart.v2 v", "[SET sess:01234567...:cart.v2 (db 0)]"},
+		{"short part", "SET sess:0123456789abcdefghi v", "[SET sess:0123456789abcdefghi (db 0)]"},
+		{"control characters", "SET \x1b[2J\u009b\xff v", `[SET \x1b[2J\u009b\xff (db 0)]`},
+		{"long key", "SET " + strings.Repeat("abc:", 50) + " v",
+			"[SET " + strings.Repeat("abc:", 32) + "... (db 0)]"},
+		{"pipeline", eval + strings.Repeat("; GET k", 200), "[EVAL " + slowDigest + " n (db 0)] [GET k (db 0)]"},
+		{"separate delays", "SET k v; CLIENT ID; SET l w", "[SET k (db 0)] [SET l (db 0)]"},
 		{"blocked", "BLPOP l 5; GET k; XREAD BLOCK 5000 STREAMS s $", ""},
-		{"slow pop", "RPUSH l a; BLPOP l 5", "[RPUSH] [BLPOP]"},
+		{"slow pop", "RPUSH l a; BLPOP l 5", "[RPUSH l (db 0)] [BLPOP l (db 0)]"},
 		{"all", logAll + "PING; PING; AUTH secret; secret; SELECT 1", "[PING] [PING] [AUTH] [SELECT]"},
 		{"off", "CONFIG SET slowlog-log-slower-than -1; SET k v", ""},
 		{"highest threshold", "CONFIG SET slowlog-log-slower-than 9223372036854775807; SET k v", ""},
-		{"full", "CONFIG SET slowlog-max-len 2; SET k 1; INCR k; DEL k", "[INCR] [DEL]"},
-		{"shortened", "SET k 1; INCR k; CONFIG SET slowlog-max-len 1", "[INCR]"},
+		{"full", "CONFIG SET slowlog-max-len 2; SET k 1; INCR k; DEL k", "[INCR k (db 0)] [DEL k (db 0)]"},
+		{"shortened", "SET k 1; INCR k; CONFIG SET slowlog-max-len 1", "[INCR k (db 0)]"},
 		{"no room", "CONFIG SET slowlog-max-len 0; SET k v", ""},
-		{"reset", "SET k v; SLOWLOG RESET; DEL k", "[DEL]"},
+		{"reset", "SET k v; SLOWLOG RESET; DEL k", "[DEL k (db 0)]"},
 	} {
 		testutil.RunBubble(t, test.name, func(t *testing.T) {
 			c := dialSlowDisk(t, 20*time.Millisecond)
@@ -99,7 +108,7 @@ func TestSlowLogListsATimeout(t *testing.T) {
 		c := dialSlowDisk(t, 10*time.Second)
 		c.pipeline("EVAL " + slowScript + " 1 k")
 		time.Sleep(time.Minute) // The late result must not add a second entry.
-		c.check("SLOWLOG GET", c.slowCommands(), "[[EVAL "+slowDigest+"]]")
+		c.check("SLOWLOG GET", c.slowCommands(), "[[EVAL "+slowDigest+" k (db 0)]]")
 	})
 }
 
@@ -112,7 +121,7 @@ func TestSlowLogListsAForwardedCommand(t *testing.T) {
 		if r.forwarded() == before {
 			t.Error("the script was not forwarded")
 		}
-		c.check("SLOWLOG GET", c.slowCommands(), "[[EVAL "+slowDigest+"]]")
+		c.check("SLOWLOG GET", c.slowCommands(), "[[EVAL "+slowDigest+" k (db 0)]]")
 	})
 }
 

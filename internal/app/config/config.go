@@ -295,6 +295,7 @@ func (s *Set) set(f *value, values ...string) error {
 		if err := f.describeError(val, f.set(val)); err != nil {
 			return err
 		}
+		f.remember(val)
 	}
 	return nil
 }

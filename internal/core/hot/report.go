@@ -1,0 +1,136 @@
+package hot
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+)
+
+const (
+	// MinDuration and MaxDuration limit Query.Duration. A request between nodes may take at most a minute.
+	MinDuration = 100 * time.Millisecond
+	MaxDuration = 30 * time.Second
+	// MaxRows is the greatest length of a list in a Report.
+	MaxRows = 100
+)
+
+// A Query says which requests to count.
+type Query struct {
+	Duration time.Duration `json:"duration"`
+	DB       *uint8        `json:"db,omitempty"` // nil for all requests
+}
+
+// Check returns an error if q is invalid.
+func (q Query) Check() error {
+	if q.Duration < MinDuration || q.Duration > MaxDuration {
+		return fmt.Errorf("the duration must be %v to %v", MinDuration, MaxDuration)
+	}
+	if q.DB != nil && *q.DB >= wire.Databases {
+		return fmt.Errorf("the database must be 0 to %d", wire.Databases-1)
+	}
+	return nil
+}
+
+// A Report is the result of a sample. Its lists start with the most requests.
+type Report struct {
+	Seconds  float64  `json:"seconds"`
+	Count             // all requests
+	Clients  []Client `json:"clients"`
+	Keys     []Key    `json:"keys"`
+	Prefixes []Prefix `json:"prefixes"`
+	// Missing names the nodes whose requests are not included.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// A Client has the requests of one client or proxy.
+type Client struct {
+	Client string `json:"client"`
+	Count
+}
+
+// A Key has the requests for one key.
+type Key struct {
+	DB  uint8  `json:"db"`
+	Key string `json:"key"` // in hex
+	Count
+}
+
+// A Prefix has the requests for the keys of one group; see package keyprefix.
+type Prefix struct {
+	DB       uint8  `json:"db"`
+	Prefix   string `json:"prefix"` // in hex; empty for the keys without a prefix
+	Requests int64  `json:"requests"`
+}
+
+// report returns the result of s, which has ended.
+func (s *sample) report(q Query) Report {
+	r := Report{Seconds: q.Duration.Seconds(), Count: s.total}
+	for client, count := range s.clients {
+		r.Clients = append(r.Clients, Client{client, count})
+	}
+	for n, count := range s.keys {
+		r.Keys = append(r.Keys, Key{n.db, hex.EncodeToString([]byte(n.key)), count})
+	}
+	for db := range s.prefixes {
+		for _, g := range s.prefixes[db].Groups() {
+			r.Prefixes = append(r.Prefixes, Prefix{uint8(db), hex.EncodeToString([]byte(g.Prefix)), g.Keys})
+		}
+	}
+	return r.Top(MaxRows)
+}
+
+// Merge returns the sum of the reports of several nodes for the same query.
+func Merge(reports []Report) Report {
+	var sum Report
+	clients, keys, prefixes := map[string]Count{}, map[name]Count{}, map[name]int64{}
+	for _, r := range reports {
+		sum.Seconds = max(sum.Seconds, r.Seconds)
+		sum.Count = sum.plus(r.Count)
+		sum.Missing = append(sum.Missing, r.Missing...)
+		for _, c := range r.Clients {
+			clients[c.Client] = c.plus(clients[c.Client])
+		}
+		for _, k := range r.Keys {
+			n := name{k.DB, k.Key}
+			keys[n] = k.plus(keys[n])
+		}
+		for _, p := range r.Prefixes {
+			prefixes[name{p.DB, p.Prefix}] += p.Requests
+		}
+	}
+	for client, count := range clients {
+		sum.Clients = append(sum.Clients, Client{client, count})
+	}
+	for n, count := range keys {
+		sum.Keys = append(sum.Keys, Key{n.db, n.key, count})
+	}
+	for n, requests := range prefixes {
+		sum.Prefixes = append(sum.Prefixes, Prefix{n.db, n.key, requests})
+	}
+	return sum.Top(MaxRows)
+}
+
+// Top returns r with only the given number of rows in each list: those with the most requests.
+func (r Report) Top(rows int) Report {
+	r.Clients = top(r.Clients, rows, func(a, b Client) int {
+		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.Client, b.Client))
+	})
+	r.Keys = top(r.Keys, rows, func(a, b Key) int {
+		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.DB, b.DB), cmp.Compare(a.Key, b.Key))
+	})
+	r.Prefixes = top(r.Prefixes, rows, func(a, b Prefix) int {
+		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.DB, b.DB), cmp.Compare(a.Prefix, b.Prefix))
+	})
+	return r
+}
+
+// top returns the first n elements of list in the given order. The result is never nil, which JSON would show as null.
+func top[T any](list []T, n int, compare func(a, b T) int) []T {
+	sorted := append([]T{}, list...)
+	slices.SortFunc(sorted, compare)
+	return sorted[:min(n, len(sorted))]
+}
