@@ -22,7 +22,10 @@ given by -to, verifies the copy, and replaces the old log. Then start dc_server 
 
 The copy needs as much free disk space as the log occupies. It is safe to interrupt the conversion:
 the log is then in either the old or the new format, and running the command again finishes the job.
-Convert one node at a time.`,
+Convert one node at a time.
+
+If the old log is a symbolic link, the files behind the link are deleted too. The new log is in the
+data directory.`,
 		flags:   convertFlags,
 		ignores: connectionFlags(),
 		run:     convertLog,

@@ -140,6 +140,13 @@ func Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
+// SameFileSystem reports whether the files at the paths a and b are on one file system.
+func SameFileSystem(a, b string) (bool, error) {
+	var first, second unix.Stat_t
+	err := errors.Join(unix.Stat(a, &first), unix.Stat(b, &second))
+	return err == nil && first.Dev == second.Dev, err
+}
+
 // IsDiskFull reports whether err means that the disk is full or a disk quota is exceeded.
 func IsDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 

@@ -23,11 +23,24 @@ func RemoveDir(dir string, isOwn func(name string) bool) (isGone bool, err error
 		err = os.Remove(dir)
 		return err == nil, err
 	}
+	hasOthers, err := RemoveFiles(dir, isOwn)
+	if err != nil {
+		return false, err
+	}
+	if hasOthers {
+		return false, SyncDir(dir)
+	}
+	err = os.Remove(dir)
+	return err == nil, err
+}
+
+// RemoveFiles deletes the files in dir whose names isOwn accepts, and reports whether dir holds anything else. The
+// caller must fsync dir.
+func RemoveFiles(dir string, isOwn func(name string) bool) (hasOthers bool, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return false, err
 	}
-	hasOthers := false
 	for _, e := range entries {
 		if e.IsDir() || !isOwn(e.Name()) {
 			hasOthers = true
@@ -37,9 +50,5 @@ func RemoveDir(dir string, isOwn func(name string) bool) (isGone bool, err error
 			return false, err
 		}
 	}
-	if hasOthers {
-		return false, SyncDir(dir)
-	}
-	err = os.Remove(dir)
-	return err == nil, err
+	return hasOthers, nil
 }

@@ -103,7 +103,7 @@ func (c *conversion) steps(ctx context.Context) []func() error {
 		func() error { return c.chownCopy() },
 		func() error { return c.rename(c.path(c.From, ""), c.path(c.From, oldSuffix)) },
 		func() error { return c.rename(c.path(c.To, newSuffix), c.path(c.To, "")) },
-		func() error { return c.remove(c.path(c.From, oldSuffix)) },
+		c.removeOriginal,
 	}
 }
 
@@ -140,7 +140,17 @@ func (c *conversion) finish() error {
 			return err
 		}
 	}
-	return c.remove(c.path(c.From, oldSuffix))
+	return c.removeOriginal()
+}
+
+// removeOriginal deletes the log that has been converted. If that log is a symbolic link, its target is deleted first,
+// because no later purge would find the data there.
+func (c *conversion) removeOriginal() error {
+	path := c.path(c.From, oldSuffix)
+	if err := removeLinkedLog(path); err != nil {
+		return err
+	}
+	return c.remove(path)
 }
 
 func (c *conversion) rename(from, to string) error {
