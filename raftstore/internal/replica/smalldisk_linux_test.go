@@ -285,3 +285,33 @@ func TestFollowerWithoutRoomNamesItsDisk(t *testing.T) {
 		testutil.Eventually(t, "the warning ends", func() bool { return !isReported() })
 	})
 }
+
+// TestLinkedStateFileNeedsRoomForASnapshot checks that a follower measures the disk of its linked state file before it
+// accepts a snapshot.
+func TestLinkedStateFileNeedsRoomForASnapshot(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		var other raftstore.Config
+		onSmallDisk(t)(&other)
+		disk := filepath.Dir(other.Dir)
+		c := testcluster.Start(t, 3, onSmallDisk(t), func(cfg *raftstore.Config) { cfg.DiskReserve = 512 << 10 })
+		defer c.Stop()
+		leader, follower := c.Leader(), c.Followers()[0]
+		follower.Stop()
+		link, target := filepath.Join(follower.Config.Dir, "state.db"), filepath.Join(disk, "state.db")
+		content, err := os.ReadFile(link)
+		testutil.OK(t, err)
+		testutil.OK(t, os.WriteFile(target, bytes.TrimRight(content, "\x00"), 0o600)) // Keep the file sparse.
+		testutil.OK(t, os.Truncate(target, int64(len(content))))
+		testutil.OK(t, os.Remove(link))
+		testutil.OK(t, os.Symlink(target, link))
+		writeSteadily(t, leader, 400, 100)
+		release := testutil.FillDisk(t, disk, 1<<20)
+		follower.Start()
+		testutil.Eventually(t, "the follower names the linked disk", func() bool {
+			return strings.Contains(diskfault.Find(follower.Status().DiskTrouble, diskfault.NoRoomForSnapshot), disk+",")
+		})
+		release()
+		testutil.Eventually(t, "the follower catches up", func() bool { return follower.Ready() == nil })
+	})
+}
