@@ -142,6 +142,10 @@ type follower struct {
 	files  raftlog.Files // the Raft log's files
 	leader *peernet.Transport
 	mux    *peernet.Mux
+	// onFail, if it is not nil, receives the error that stops the node. Otherwise such an error fails the test.
+	onFail func(error)
+	// onReceived, if it is not nil, is called before a received snapshot replaces the state file.
+	onReceived func() error
 	*replica.Replica
 }
 
@@ -192,8 +196,8 @@ func (f *follower) open(p datadir.Phase) (n *replica.Replica, err error) {
 	}
 	mux, layer := peerPort(f.t, cfg.Name)
 	id := datadir.Identity{Name: cfg.Name, Incarnation: "00000001", Phase: p}
-	n, err = replica.Open(f.t.Context(), cfg.replicaSettings(), id, layer, replica.PeerCalls{Clock: noPeerClock},
-		func(err error) { f.t.Error("the node has failed:", err) })
+	calls := replica.PeerCalls{Clock: noPeerClock, OnSnapshotReceived: f.onReceived}
+	n, err = replica.Open(f.t.Context(), cfg.replicaSettings(), id, layer, calls, f.fail)
 	if err != nil {
 		mux.Close()
 		return nil, err
@@ -211,6 +215,14 @@ func (f *follower) start() {
 	n, err := f.open(p)
 	testutil.OK(f.t, err)
 	f.Replica = n
+}
+
+func (f *follower) fail(err error) {
+	if f.onFail == nil {
+		f.t.Error("the node has failed:", err)
+		return
+	}
+	f.onFail(err)
 }
 
 func (f *follower) stop() {

@@ -79,8 +79,8 @@ func TestTrimmedEntriesAreSentAgain(t *testing.T) {
 		f.appendUpTo(1, committed+2, committed)
 		f.wantState(committed)
 		f.takeSnapshot()
-		if first, err := f.Log.FirstIndex(); first != committed {
-			t.Fatalf("the log starts at index %d, want %d: %v", first, committed, err)
+		if first, err := f.Log.FirstIndex(); first != committed+1 {
+			t.Fatalf("the log starts at index %d, want %d: %v", first, committed+1, err)
 		}
 
 		f.append(1, aheadOwn)

@@ -61,6 +61,12 @@ func (l *Log) store(es []*raft.Log) error {
 	for _, e := range es {
 		l.grown.Add(int64(len(e.Data)))
 	}
+	if l.grown.Load() >= l.growthAlarm.Load() {
+		select {
+		case l.hasGrown <- struct{}{}:
+		default:
+		}
+	}
 	return nil
 }
 
