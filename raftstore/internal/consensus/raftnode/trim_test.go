@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -154,6 +155,35 @@ func TestLongLogIsKeptForFollower(t *testing.T) {
 		synctest.Wait()
 		if first, err := o.Log.FirstIndex(); first != 1 || err != nil {
 			t.Errorf("the log begins at %d (error %v), but the follower lacks all entries", first, err)
+		}
+	})
+}
+
+// TestFastWritesWakeTheTrim checks that the log stays within its usual size if it grows by several times LogBytes
+// between two periodic trims. No time passes on the fake clock during the writes.
+func TestFastWritesWakeTheTrim(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const entryBytes, perSnapshot = 1 << 10, 64
+		const entries = 10 * perSnapshot
+		m := &machine{entered: make(chan struct{}, entries), let: make(chan struct{})}
+		close(m.let)
+		o := options(t, m, raftlog.Options{OpenFiles: openMemoryFiles})
+		o.LogBytes, o.Timing.Trim = perSnapshot*entryBytes, time.Hour
+		n, err := Start(o)
+		testutil.OK(t, err)
+		defer n.Close()
+		testutil.OK(t, n.Bootstrap([]Member{{ID: n.ID(), Address: "local"}}))
+		n.StartElection(t.Context())
+		<-n.Leads()
+		for range entries {
+			_, err := n.Propose(make([]byte, entryBytes))()
+			testutil.OK(t, err)
+			synctest.Wait()
+			first, err := o.Log.FirstIndex()
+			testutil.OK(t, err)
+			if kept := n.LastIndex() - first; kept > 2*perSnapshot+2*perSnapshot/marksPerSnapshot {
+				t.Fatalf("the log has %d entries, with a snapshot due every %d", kept, perSnapshot)
+			}
 		}
 	})
 }
