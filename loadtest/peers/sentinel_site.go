@@ -58,7 +58,8 @@ func (s *sentinelSite) startDistcache(b build) {
 		n := cluster[i]
 		n.Flags("-cluster", cluster.Members(), "-insecure-peer",
 			"-redis", h.address(redisPort), "-sentinel", masterName)
-		n.Command = h.command(n.Command...)
+		// Unlike the flag, the variable is ignored by the releases that do not need it.
+		n.Command = h.command(append([]string{"env", "DC_SERVER_INSECURE_CLIENTS=true"}, n.Command...)...)
 		s.start(&n.Process)
 		s.sentinels = append(s.sentinels, h.address(redisPort))
 	}
