@@ -191,6 +191,7 @@ func (p *Proxy) replace(old, l *link) {
 	u.link = l
 	p.noteCluster(u, l.cluster) // Another process may be listening at the server's address by now.
 	if p.isAtHome(u) {
+		p.updateBars()
 		p.current.CompareAndSwap(old, l)
 	}
 	moved := append(old.withdrawRetryable(l), p.selectServer()...)
@@ -317,6 +318,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 		return nil
 	}
 	p.reportForeign(now)
+	p.updateBars()
+	p.reportNoRecords()
 	if cur != nil && (cur.u.link != cur || !p.isAtHome(cur.u)) {
 		cur = nil
 	}
@@ -366,7 +369,7 @@ func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 		switch {
 		case u.state != Ready || best != nil:
 		case cur == nil || u == cur.u,
-			cur.u.state == Ready && u.index < cur.u.index && u.mayFailBack(now),
+			cur.u.state == Ready && u.index < cur.u.index && p.mayReturnTo(u, cur.u, now),
 			cur.u.state == Waiting && !u.healthyAt.Before(cur.u.suspectSince) && now.Sub(u.since) >= p.timing.tick:
 			best = u
 		}

@@ -19,6 +19,8 @@ type Status struct {
 	ClusterID string `json:"cluster_id,omitempty"`
 	// Denied reports whether the cluster's access rules refuse all requests of the proxy.
 	Denied bool `json:"denied,omitempty"`
+	// UsesRecords reports whether the proxy has had a request for more than TLS sessions.
+	UsesRecords bool `json:"uses_records,omitempty"`
 }
 
 // A ServerStatus is the state of one server.
@@ -31,6 +33,8 @@ type ServerStatus struct {
 	Error    string    `json:"error,omitempty"` // why the server is down
 	// ClusterID is the cluster ID that the server last reported. It is empty if the server has none.
 	ClusterID string `json:"cluster_id,omitempty"`
+	// NoRecords says why the proxy can use the server only for TLS sessions. It is empty if there is no such reason.
+	NoRecords string `json:"no_records,omitempty"`
 }
 
 // Status returns the current state of the proxy and its servers. It is safe for concurrent use.
@@ -41,6 +45,7 @@ func (p *Proxy) Status() Status {
 	current := p.current.Load()
 	s.Denied = current != nil && access.Standing(current.standing.Load()) == access.Refused
 	s.ClusterID = p.home.group.String()
+	s.UsesRecords = p.usesRecords.Load()
 	for _, u := range p.upstreams {
 		one := ServerStatus{Name: u.server.Name, State: u.state, Since: u.since, ClusterID: u.cluster.ID.String()}
 		if u.link != nil {
@@ -49,6 +54,7 @@ func (p *Proxy) Status() Status {
 		} else if u.err != nil {
 			one.Error = u.err.Error()
 		}
+		one.NoRecords = p.whyNoRecords(u)
 		s.Servers = append(s.Servers, one)
 	}
 	return s

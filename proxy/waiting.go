@@ -4,18 +4,17 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/distcache/distcache/wire"
 )
 
 // Waiting for a server
 //
-// A request that finds no active server fails at once, with two exceptions:
+// A request that finds no active server fails at once, with three exceptions:
 //
 //  1. A connected server may belong to the proxy's cluster, and is about to say so (see Proxy.awaitsReport).
 //  2. The request is for a record, and a durable node has just closed its connection, so it may be restarting. Web
 //     frameworks can turn one failed read into a logout. A TLS session does not wait, because a full handshake is
 //     faster. An in-memory server would return without its data, and a hung server has had its time already.
+//  3. The active server is barred from records (see records.go), and the proxy has not tried every server yet.
 //
 // The wait ends at the request's deadline, or when the proxy starts to fail fast, as the wait for an election does. At
 // most Config.MaxInFlight requests wait.
@@ -42,27 +41,28 @@ func (p *Proxy) awaitsRestart() bool {
 func (p *Proxy) needsPromptReconnect() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.awaitsRestart() && !slices.ContainsFunc(p.upstreams, func(u *upstream) bool { return u.state == Ready })
+	servesRecords := func(u *upstream) bool { return u.state == Ready && !u.barred.Load() }
+	return p.awaitsRestart() && !slices.ContainsFunc(p.upstreams, servesRecords)
 }
 
 // waitRule returns a function that reports whether a request may wait at present. The caller must hold p.mu.
 func (p *Proxy) waitRule() func(*call) bool {
 	now, awaitsReport, awaitsRestart := time.Now(), p.awaitsReport(), p.awaitsRestart()
+	awaitsFirstNode := p.current.Load() != nil && p.untried > 0
 	return func(c *call) bool {
-		isForRecord := c.op.Class() == wire.ClassState
-		return now.Before(c.deadline) && (awaitsReport || awaitsRestart && isForRecord)
+		return now.Before(c.deadline) && (awaitsReport || (awaitsRestart || awaitsFirstNode) && c.isForRecord())
 	}
 }
 
-// activeOrWait returns the connection to the active server, or nil. If there is none and c may wait, activeOrWait takes
-// over c, and sets isWaiting.
+// activeOrWait returns the connection to the active server, or nil if there is none that may get c. If c may then wait,
+// activeOrWait takes over c, and sets isWaiting.
 func (p *Proxy) activeOrWait(c *call) (l *link, isWaiting bool) {
-	if l = p.current.Load(); l != nil {
+	if l = p.current.Load(); l.takes(c) {
 		return l, false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l = p.current.Load(); l != nil {
+	if l = p.current.Load(); l.takes(c) {
 		return l, false
 	}
 	mayWait := p.waitRule()
@@ -99,9 +99,9 @@ func (p *Proxy) serveWaiting() {
 func (p *Proxy) takeDue() (due []*call, left int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	hasServer, mayWait := p.current.Load() != nil, p.waitRule()
+	active, mayWait := p.current.Load(), p.waitRule()
 	p.waiting = slices.DeleteFunc(p.waiting, func(c *call) bool {
-		isDue := hasServer || !mayWait(c)
+		isDue := active.takes(c) || !mayWait(c)
 		if isDue {
 			due = append(due, c)
 		}

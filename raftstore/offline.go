@@ -27,6 +27,16 @@ func NodeName(dir string) (string, error) {
 	return id.Name, err
 }
 
+// NodeLevel returns the cluster level of the files in dir, or 0 if dir has no node yet. For level 9, it returns a lower
+// number. It may be called while the node runs.
+func NodeLevel(dir string) (int, error) {
+	id, err := datadir.Read(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	return id.Format, err
+}
+
 // CheckDir returns ErrForeign if dir is neither empty nor a node's data directory, which usually means that the path is
 // wrong. It ignores files that a node creates, names that begin with a dot, lost+found, sockets, and the files in
 // known. A missing directory is not an error. Call CheckDir before Open; it creates nothing.

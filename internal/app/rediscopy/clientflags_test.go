@@ -100,18 +100,22 @@ func TestFlagsInTargetDifferFromRedis(t *testing.T) {
 	expectProblems(t, job.Compare, errOtherFlags)
 }
 
-func TestHiddenFlagsAreReportedAsUnchecked(t *testing.T) {
+func TestHiddenFlagsPreventACopyAndAreReportedAsUnchecked(t *testing.T) {
 	for warning, hide := range map[string]func(*testing.T, *Conn) *Conn{
 		"does not know DC.FLAGS": func(_ *testing.T, c *Conn) *Conn { return asOlderRelease(c) },
 		"may not send DC.FLAGS":  func(_ *testing.T, c *Conn) *Conn { return restricted(c, forbidCommands("DC.FLAGS")) },
 	} {
 		t.Run(warning, func(t *testing.T) {
 			hidden := startDistcache(t)
-			execute(t, hidden, flaggedData)
+			execute(t, hidden, "DC.SET forever 0 y 4294967295")
 			job := Job{Source: hide(t, hidden), Target: startDistcache(t)}
 			warnings := recordWarnings(&job)
-			expectProblems(t, job.Copy)
+			if _, err := job.Copy(); err != errHiddenFlags {
+				t.Errorf("Copy returns %v, want %v", err, errHiddenFlags)
+			}
+			expectReply(t, job.Target, "DBSIZE", "0")
 			expectWarning(t, warnings, warning)
+			execute(t, job.Target, "SET forever y")
 			expectFlagsUnchecked(t, &job, true)
 			expectFlagsUnchecked(t, &Job{Source: job.Target, Target: job.Source}, true)
 

@@ -58,7 +58,7 @@ func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kin
 // newMachine starts a dc_client with the given name, and one server of each kind that uses the key set.
 func newMachine(t *testing.T, f *testCluster, name, set string, kinds ...serverKind) *machine {
 	m := &machine{dir: testutil.ShortDir(t)}
-	m.agent = f.nodes.Proxy(name, bin,
+	m.agent = f.nodes.Proxy(name, bin, "-private-tickets=false", // Caddy and the Go server read the keys.
 		"-listen", "UNIX:"+filepath.Join(m.dir, "cache"), "-tickets", set+"=raw:"+m.keysFile())
 	for _, k := range kinds {
 		if k.needs != "" && testutil.InCI() {
