@@ -185,7 +185,7 @@ func TestBackupFailsIfTheOldFileCannotBeKept(t *testing.T) {
 	expectContent(t, name, old)
 }
 
-func TestKeptFileReturnsIfTheCommitFails(t *testing.T) {
+func TestOldFileStaysIfTheCommitFails(t *testing.T) {
 	t.Chdir(t.TempDir())
 	old := backupStart("", time.Now(), 10_000)
 	putFile(t, "nightly", old)
@@ -196,6 +196,36 @@ func TestKeptFileReturnsIfTheCommitFails(t *testing.T) {
 	if commitBackup(f, "nightly", raftstore.BackupInfo{}) == nil {
 		t.Error("the commit has succeeded without its file")
 	}
-	expectFiles(t, "nightly")
 	expectContent(t, "nightly", old)
+}
+
+// TestSlowJobDoesNotReplaceTheKeptFile lets a job finish between another job's decision to keep a file and its action.
+func TestSlowJobDoesNotReplaceTheKeptFile(t *testing.T) {
+	withSessions(t)
+	const id, kept = "0123456789abcdef", "nightly.kept-0123456789abcdef"
+	good := backupStart(id, time.Now(), 10_000)
+	for name, keep := range map[string]func(backupFile) error{
+		"link": keepBackup,
+		"copy": func(old backupFile) error { return copyBackupFile(old, kept) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			putFile(t, "nightly", good)
+			old, _, err := inspectBackup("nightly")
+			testutil.OK(t, err)
+			expectBackup(t, "nightly", kept)
+			if err := keep(old); err != errReplaced {
+				t.Errorf("got %v, want %v", err, errReplaced)
+			}
+			expectContent(t, kept, good)
+			expectDir(t, ".", "nightly", kept)
+
+			// Both jobs keep the file before either replaces it.
+			testutil.OK(t, os.Rename(kept, "nightly"))
+			testutil.OK(t, keep(old))
+			testutil.OK(t, keep(old))
+			expectContent(t, kept, good)
+			expectDir(t, ".", "nightly", kept)
+		})
+	}
 }

@@ -230,7 +230,7 @@ func TestBackupToALink(t *testing.T) {
 func TestSessionUsageErrors(t *testing.T) {
 	const notHex = "the session ID must be in hex, two digits per byte; use -raw for literal text"
 	checkUsageErrors(t, map[string]string{
-		"backup":                               `"backup" takes one file, or - for standard output`,
+		"backup":                               `"backup" takes one file or directory, or - for standard output`,
 		"restore":                              `"restore" takes one file, or - for standard input`,
 		"get":                                  `"get" takes the ID of one session`,
 		"have a b":                             `"have" takes the ID of one session`,

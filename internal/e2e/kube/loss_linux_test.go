@@ -9,8 +9,22 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// keptWarning matches the warning of a backup job. The group is the cluster ID in the name of the kept file.
-var keptWarning = regexp.MustCompile(`warning: /backup/distcache\.backup\.kept-(\w+) was kept`)
+// datedBackup matches the path of a backup in a job's volume.
+var datedBackup = regexp.MustCompile(`/backup/distcache-\w+\.backup`)
+
+// listedBackups returns the paths of the backups that text names, the oldest first.
+func listedBackups(text string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(datedBackup.FindAllString(text, -1))))
+}
+
+// followWithFile runs the commands of the guide's block that has marker, after it has chosen the given backup.
+func (c *cluster) followWithFile(marker, path string) {
+	c.t.Helper()
+	choose := datedBackup.ReplaceAllLiteralString(c.guide("containers.md", "file=/backup")[0], path)
+	for _, command := range c.guide("containers.md", marker) {
+		c.run(choose + "\n" + command)
+	}
+}
 
 // totalLoss empties all nodes, lets the backup job run twice, and follows the guide to bring the records back.
 func totalLoss(c *cluster) {
@@ -33,27 +47,22 @@ func totalLoss(c *cluster) {
 	c.run("kubectl delete job first-night --cascade=foreground") // Kubernetes keeps only the latest jobs.
 
 	logs := c.follow(c.guide("containers.md", `"suspend": true`))
-	match := keptWarning.FindStringSubmatch(logs)
-	if match == nil {
-		c.t.Fatalf("the logs name no kept file:\n%s", logs)
+	files := listedBackups(logs)
+	if len(files) != 3 || !strings.Contains(logs, "warning: "+files[0]+" was kept") {
+		c.t.Fatalf("the logs do not list three backups, and warn of the first:\n%s", logs)
 	}
-	setKept := strings.Replace(c.guide("containers.md", "kept=")[0], "CLUSTER", match[1], 1)
-	followWithKept := func(marker string) {
-		for _, command := range c.guide("containers.md", marker) {
-			c.run(setKept + "\n" + command)
-		}
-	}
-	followWithKept("create job restore")
+	c.followWithFile("create job restore", files[0])
 	logins.verify()
 
 	c.follow(c.guide("containers.md", `"suspend": false`))
 	c.runBackupJob("third-night")
-	c.expectBackupFiles("distcache.backup", "distcache.backup.kept-"+match[1])
-	c.mustFail(c.guide("containers.md", "create job remove")[0], "kept") // It must not delete the only backup.
-	followWithKept("create job remove")
+	files = listedBackups(c.run("kubectl logs job/third-night"))
+	c.expectBackupFiles(files)
+	c.mustFail(c.guide("containers.md", "create job remove")[0], "file") // It must not delete without a name.
+	c.followWithFile("create job remove", files[0])
 	c.run("kubectl wait --for=condition=Complete --timeout=5m job/remove")
-	c.expectBackupFiles("distcache.backup")
-	c.run("grep -l " + valuePrefix + " ../claims/*/distcache.backup")
+	c.expectBackupFiles(files[1:])
+	c.run("grep -l " + valuePrefix + " ../claims/*/" + filepath.Base(files[len(files)-1]))
 }
 
 // runBackupJob runs the chart's CronJob once, as a job with the given name.
@@ -63,12 +72,12 @@ func (c *cluster) runBackupJob(name string) {
 	c.run("kubectl wait --for=condition=Complete --timeout=5m job/" + name)
 }
 
-// expectBackupFiles checks the sorted names of the files in the backup volume.
-func (c *cluster) expectBackupFiles(want ...string) {
+// expectBackupFiles checks the sorted paths of the files in the backup volume.
+func (c *cluster) expectBackupFiles(want []string) {
 	c.t.Helper()
 	var got []string
-	for _, path := range strings.Fields(c.run("ls ../claims/*/distcache.backup*")) {
-		got = append(got, filepath.Base(path))
+	for _, path := range strings.Fields(c.run("ls ../claims/*/*.backup")) {
+		got = append(got, "/backup/"+filepath.Base(path))
 	}
 	if !slices.Equal(got, want) {
 		c.t.Errorf("the backup volume has the files %q, want %q", got, want)

@@ -23,7 +23,7 @@ func options(c *cluster) {
 	l.finish()
 	c.runBackupJob("backup")
 	// Keys are not encrypted, so they show that the search reaches the data and the backup.
-	c.run("grep -rl key1 ../claims | grep distcache.backup")
+	c.run("grep -rl key1 ../claims | grep 'distcache-.*\\.backup'")
 	c.mustFail("grep -rl "+valuePrefix+" ../claims", "exit status 1")
 
 	// Restore with a certificate from the other source, a CA in a Secret. It is the same CA, so the nodes agree.
@@ -46,13 +46,16 @@ func restoreLiveSite(c *cluster, backedUp *ledger) {
 	visitors := c.newLedger()
 	visitors.attempts = backedUp.attempts // The visitors must not write the lost keys again.
 	visitors.start()
+	c.runBackupJob("after-the-flush")
 
-	c.follow(c.guide("containers.md", `"suspend": true`))
-	c.mustFail("kubectl get job backup", "not found")
+	files := listedBackups(c.follow(c.guide("containers.md", `"suspend": true`)))
+	if len(files) != 2 {
+		c.t.Fatalf("the logs list the backups %q, want two", files)
+	}
 	c.upgrade("") // An upgrade during the repair must not resume the backups.
 	expectSuspended("true")
 
-	c.follow(c.guide("containers.md", "--from=cronjob"))
+	c.followWithFile("create job restore", files[0])
 	visitors.waitForWrites()
 	backedUp.verify()
 
