@@ -182,6 +182,12 @@ func (s *Set) Given(name string) bool {
 	return f != nil && f.from != nowhere && !f.restatesDefault
 }
 
+// Stated is like [Set.Given], but also counts a line of the configuration file that restates the default.
+func (s *Set) Stated(name string) bool {
+	f := s.flags[name]
+	return f != nil && f.from != nowhere
+}
+
 // OnCommandLine reports whether the named flag was set on the command line. Call it after Parse.
 //
 // A tool with subcommands uses it to reject flags that belong to another subcommand. Such flags are a mistake on the

@@ -83,7 +83,7 @@ func predatesRecordsQuery(ctx context.Context, at wire.Address) (bool, error) {
 // release before 0.18.0, which decides if no program responds. Call it after [Options.CheckListen].
 func (o *Options) CheckRemoteClients(ctx context.Context, tls *config.TLS, listen []wire.Address,
 	hasOldData bool) error {
-	if !o.keepsRecordsLocal() || o.set.Given("insecure-clients") {
+	if !o.keepsRecordsLocal() || o.set.Stated("insecure-clients") {
 		return nil
 	}
 	for _, at := range listen {
@@ -103,7 +103,7 @@ func (o *Options) CheckRemoteClients(ctx context.Context, tls *config.TLS, liste
 // CheckTicketClients is part of dc_client's -check. It returns a usage error if the clients of one of the addresses of
 // -listen get ticket keys now, and would lose them with the upgrade.
 func (o *Options) CheckTicketClients(ctx context.Context, listen []wire.Address) error {
-	if o.set.Given("private-tickets") {
+	if o.set.Stated("private-tickets") {
 		return nil
 	}
 	for _, at := range listen {

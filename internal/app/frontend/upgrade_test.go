@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -73,6 +75,8 @@ func runProgram(t *testing.T, traits string) []wire.Address {
 }
 
 func TestCheckRemoteClients(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "settings")
+	testutil.OK(t, os.WriteFile(file, []byte("insecure-clients false\n"), 0o600))
 	for _, test := range []struct {
 		program, args       string
 		hasOldData, refused bool
@@ -82,6 +86,7 @@ func TestCheckRemoteClients(t *testing.T) {
 		{"stopped", "", true, true},
 		{"old records", "-insecure-clients", true, false},
 		{"old records", "-insecure-clients=false", true, false},
+		{"old records", "-config " + file, true, false},
 		{"old", "", true, false},
 		{"old original", "", true, false},
 		{"records tickets", "", true, false},

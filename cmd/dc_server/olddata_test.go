@@ -1,0 +1,30 @@
+package main
+
+import (
+	"io"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+func TestCheckRecognizesTheDataOfAnOpenRelease(t *testing.T) {
+	t.Parallel()
+	args := []string{"-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", testutil.ShortDir(t)}
+	opts, err := parse(args, io.Discard)
+	testutil.OK(t, err)
+	if opts.hasOldData() {
+		t.Error("an empty directory has old data")
+	}
+	held := start(t, append(args, "-hold-level")...)
+	testutil.Eventually(t, "the node has the old level", func() bool {
+		level, err := raftstore.NodeLevel(opts.Dir)
+		return err == nil && level == lastOpenLevel
+	})
+	testutil.OK(t, held.Stop())
+	if !opts.hasOldData() {
+		t.Error("data at the old level are not recognized")
+	}
+	start(t, args...)
+	testutil.Eventually(t, "the data are no longer old", func() bool { return !opts.hasOldData() })
+}
