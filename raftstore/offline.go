@@ -43,7 +43,8 @@ func NodeLevel(dir string) (int, error) {
 func CheckDir(dir string, known ...os.FileInfo) error { return datadir.Check(dir, known) }
 
 // CheckNode returns an error if Open would refuse the node stored in c.Dir, because the node has a different name or
-// log kind, or has left its cluster, or because the caller may not open its files. It changes nothing.
+// log kind, has left its cluster or is too old (ErrTooOld), or because the caller may not open its files. It changes
+// nothing.
 func (c Config) CheckNode() error {
 	if err := datadir.CheckAccess(c.Dir); err != nil {
 		return err
@@ -57,6 +58,9 @@ func (c Config) CheckNode() error {
 	}
 	if err == nil {
 		err = raftlog.CheckKind(c.Dir, c.RaftLog)
+	}
+	if err == nil {
+		err = c.checkOldData(id)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/recorded"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -37,9 +38,43 @@ func wantMixed(t *testing.T, c *testcluster.Cluster, records int) {
 	}
 }
 
-// TestLayoutChangesDuringASnapshot raises the level while a follower receives a snapshot in the older layout, and stops
+// startInOldLayout starts a recorded cluster of the last release that kept large values in the leaves of its state
+// file, and waits until the level has risen.
+func startInOldLayout(t *testing.T, archive string, change func(*raftstore.Config)) *testcluster.Cluster {
+	t.Helper()
+	c := testcluster.New(t)
+	c.AddRecorded(recorded.Release(t, "0.13.0", archive), change)
+	c.Start()
+	c.Newest()
+	return c
+}
+
+// TestSnapshotWithBothLayouts sends a follower a state file that has large values in both layouts.
+func TestSnapshotWithBothLayouts(t *testing.T) {
+	testutil.Large(t)
+	for _, archive := range []string{"three-plain", "three-sealed"} {
+		testutil.RunBubble(t, archive, func(t *testing.T) {
+			c := startInOldLayout(t, archive, func(*raftstore.Config) {})
+			away := c.Followers()[0]
+			away.Stop()
+			behind := c.Leader().Status().LastIndex
+			putMixed(t, c.Leader(), 0, 60)
+			rafttest.TrimLogsPast(t, behind, c.Running()...)
+			away.Start()
+			rafttest.WaitForSnapshot(t, away, behind)
+			wantMixed(t, c, 60)
+
+			_, err := away.Compact(rafttest.Ctx(t)) // Now only this node has all values in the new layout.
+			testutil.OK(t, err)
+			away.Restart()
+			wantMixed(t, c, 60)
+		})
+	}
+}
+
+// TestLevelRisesDuringASnapshot raises the level while a follower receives a snapshot of the previous level, and stops
 // the other follower meanwhile.
-func TestLayoutChangesDuringASnapshot(t *testing.T) {
+func TestLevelRisesDuringASnapshot(t *testing.T) {
 	testutil.LargeButRaced(t)
 	rafttest.PlainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		c := testcluster.Start(t, 3, change, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
@@ -61,12 +96,6 @@ func TestLayoutChangesDuringASnapshot(t *testing.T) {
 		rafttest.WaitForSnapshot(t, away, behind)
 		other.Start()
 		wantMixed(t, c, 90)
-
-		// The nodes now have different layouts.
-		_, err := away.Compact(rafttest.Ctx(t))
-		testutil.OK(t, err)
-		away.Restart()
-		wantMixed(t, c, 90)
 	})
 }
 
@@ -74,21 +103,18 @@ func TestLayoutChangesDuringASnapshot(t *testing.T) {
 func TestResealingChangesTheLayout(t *testing.T) {
 	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
-		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = true })
-		putMixed(t, c.Leader(), 0, 90)
+		// Let the recorded sessions expire, because only records are encrypted again.
+		time.Sleep(time.Until(recorded.Time.Add(wire.MaxTimeout + time.Hour)))
 		keys := rafttest.NewKeyring(t, time.Hour)
-		for _, n := range c.Running() {
-			keys.Install(&n.Config)
-			n.Config.HoldLevel = false
-			n.Restart()
-		}
+		c := startInOldLayout(t, "three-plain", keys.Install)
 		for rings := 1; rings <= 2; rings++ {
 			newest := rafttest.RingIDs(t, keys.Path)[rings-1]
 			testutil.Eventually(t, "all records have the newest key ring", func() bool {
 				st := c.Leader().Status()
-				return st.Level == level.Newest && st.SealsWith == newest && st.OlderRecords+st.Plain == 0
+				return st.SealsWith == newest && st.OlderRecords+st.Plain == 0
 			})
-			wantMixed(t, c, 90)
+			rafttest.WantSameState(t, c)
+			rafttest.WantVerdicts(t, c.Leader(), "ok ok ok")
 			_, err := raftstore.AddSealRing(keys.Path, time.Hour)
 			testutil.OK(t, err)
 			for _, n := range c.Running() {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/recorded"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/raftstore"
@@ -64,7 +65,7 @@ func removeRecordedNames(t *testing.T) {
 
 // setClocks patches the source tree so that its programs run with their clocks in the year 2100.
 func setClocks(t *testing.T, source string) {
-	ahead := int64(time.Until(time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)) / time.Second)
+	ahead := int64(time.Until(recorded.Time) / time.Second)
 	for file, change := range map[string][2]string{
 		"config.go": {"c.wallClock = time.Now\n",
 			"c.wallClock = func() time.Time { return time.Now().Add(%d * time.Second) }\n"},

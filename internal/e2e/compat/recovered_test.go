@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/recorded"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -46,7 +47,7 @@ func (r recorder) clusterID(s *procs.Server) string {
 func TestRecoveredClusters(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, "recovered-", func(t *testing.T, archive string) {
-		dir := unpackRecorded(t, archive)
+		dir := recorded.Unpack(t, archive)
 		for name, hasRun := range map[string]bool{"n1": true, "n2": false} {
 			n := nodeIn(t, dir, name)
 			s := n.open(t)
