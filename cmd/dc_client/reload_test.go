@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire/store"
@@ -111,6 +113,21 @@ func TestHangup(t *testing.T) {
 	if got := servers(); got != "/a" {
 		t.Errorf("servers after loading an invalid file = %s, want /a", got)
 	}
+
+	// Only the servers are reloaded, so the settings in use have no new timeout.
+	write("timeout 9s\nserver UNIX:" + dir + "/b\n")
+	client := admin.NewClient(func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", dir+"/admin")
+	})
+	defer client.Close()
+	testutil.Until(t, func() error {
+		settings, err := client.Settings(t.Context())
+		got := fmt.Sprint(settings)
+		if !strings.Contains(got, "{server [UNIX:"+dir+"/b] "+file+":2}") || strings.Contains(got, "9s") {
+			return fmt.Errorf("the settings are %s (%v)", got, err)
+		}
+		return nil
+	})
 
 	write("server TLS:127.0.0.1:1\ncerts /etc/distcache\n")
 	testutil.Eventually(t, "the log says what to do", func() bool {

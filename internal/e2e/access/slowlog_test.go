@@ -27,3 +27,22 @@ func TestSlowLogOmitsOtherApplications(t *testing.T) {
 		root.want("SLOWLOG LEN", "1")
 	})
 }
+
+func TestSlowLogShowsKeysOnlyToTheirReaders(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 1)
+		s.direct("root").connect("CONFIG SET slowlog-log-slower-than 0")
+		blog := s.direct("blog").connect("SELECT 3", "HLEN "+secret)
+		if log := blog.do("SLOWLOG GET"); !strings.Contains(log, secret+" (db 3)") {
+			t.Errorf("the blog does not see its own key in %s", log)
+		}
+		if info := blog.do("CLIENT INFO"); !strings.Contains(info, " access-name=blog") {
+			t.Errorf("CLIENT INFO is %s", info)
+		}
+		s.allow("blog*", databases(4))
+		if log := s.direct("blog").connect().do("SLOWLOG GET"); !strings.Contains(log, "HLEN") ||
+			strings.Contains(log, secret) {
+			t.Errorf("after it has lost the database, the blog sees %s", log)
+		}
+	})
+}
