@@ -114,7 +114,7 @@ func TestTopKeepsItsLayout(t *testing.T) {
 		}
 	}
 	after := clusterView{admin.Summarize(node.status, node.members)}.lines(topWidth)
-	if want := "n3 is down. The cluster is serving with 2 of 3 nodes."; after[0] != want {
+	if want := "The cluster is serving with 2 of 3 nodes. n3 is down."; after[0] != want {
 		t.Errorf("the first line is %q, want %q", after[0], want)
 	}
 	header := slices.IndexFunc(before, func(line string) bool { return strings.HasPrefix(line, "  NODE") })

@@ -76,7 +76,11 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 			judged[i].DiskSlow = ""
 		}
 	}
-	o.Summary, o.Slowest = o.ServiceState(), slowestRequests(o.Members)
+	summary, isOutage := o.serviceState()
+	o.Summary, o.Slowest = summary, slowestRequests(o.Members)
+	if isOutage { // The share of failures covers the last seconds and health checks, and would understate an outage.
+		o.Problems = slices.DeleteFunc(o.Problems, func(p loadstats.Problem) bool { return p.Kind == kindFailures })
+	}
 	if s.Role != RoleMemory {
 		o.Problems = append(o.Problems, Problems(s, judged)...)
 	} else {

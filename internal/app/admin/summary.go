@@ -12,14 +12,20 @@ import (
 // count.
 const maxNamed = 3
 
-// ServiceState describes which members are down and whether the cluster is serving, as seen by o.Node. An example is
-// "n2 is down. The cluster is serving with 2 of 3 nodes."
+// ServiceState says whether the cluster is serving, and then which members are down, as seen by o.Node. An example is
+// "The cluster is serving with 2 of 3 nodes. n2 is down."
 func (o Overview) ServiceState() string {
+	text, _ := o.serviceState()
+	return text
+}
+
+// serviceState is like ServiceState, and also reports whether the cluster lacks a quorum or a leader.
+func (o Overview) serviceState() (text string, isOutage bool) {
 	if len(o.Members) == 0 {
-		return o.Node + " is not serving: it is not a member of a cluster yet."
+		return o.Node + " is not serving: it is not a member of a cluster yet.", true
 	}
 	if o.Members[0].Role == RoleMemory {
-		return o.Node + " is serving."
+		return o.Node + " is serving.", false
 	}
 	var down, notReady, lackKey []string
 	var follower string // follower is a member that follows a leader.
@@ -47,7 +53,7 @@ func (o Overview) ServiceState() string {
 			notReady = append(notReady, m.Name)
 		}
 	}
-	text := namesAre(lackKey, "nodes", "unable to decrypt stored data")
+	details := namesAre(lackKey, "nodes", "unable to decrypt stored data")
 	// The leader may be working although it does not respond to o.Node. If a member still follows the leader, the
 	// leader's heartbeats are reaching that member.
 	if !hasLeader && (o.Leader != "" || follower != "") {
@@ -55,21 +61,21 @@ func (o Overview) ServiceState() string {
 		if o.Leader != "" {
 			evidence = o.Node + " follows the leader " + o.Leader + "."
 		}
-		return namesAre(down, "nodes", "unreachable from "+o.Node) + text + "The cluster may still be serving: " +
-			evidence
+		details = namesAre(down, "nodes", "unreachable from "+o.Node) + details
+		return "The cluster may still be serving: " + evidence + details, false
 	}
-	text = namesAre(down, "nodes", "down") + text
+	details = namesAre(down, "nodes", "down") + details
 	switch quorum := voters/2 + 1; {
 	case votersUp < quorum:
-		return text + fmt.Sprintf("The cluster is not serving: it needs %d of its %d voters.", quorum, voters)
+		return fmt.Sprintf("The cluster is not serving: it needs %d of its %d voters.", quorum, voters) + details, true
 	case !hasLeader:
-		return text + "The cluster is not serving: it has no leader."
+		return "The cluster is not serving: it has no leader." + details, true
 	}
-	return text + namesAre(notReady, "nodes", "not ready") +
-		servingWith("cluster", len(o.Members)-len(down)-len(notReady), len(o.Members), "node")
+	verdict := servingWith("cluster", len(o.Members)-len(down)-len(notReady), len(o.Members), "node")
+	return verdict + details + namesAre(notReady, "nodes", "not ready"), false
 }
 
-// ServiceState describes which upstream servers are down and whether the proxy is serving clients.
+// ServiceState says whether the proxy is serving clients, and then which upstream servers are down.
 func (p Proxy) ServiceState() string {
 	var down, foreign, notReady []string
 	for _, s := range p.Servers {
@@ -83,23 +89,23 @@ func (p Proxy) ServiceState() string {
 			notReady = append(notReady, s.Name)
 		}
 	}
-	return namesAre(down, "servers", "down") + namesAre(foreign, "servers", "in another cluster") +
-		namesAre(notReady, "servers", "not ready") +
-		servingWith("proxy", len(p.Servers)-len(down)-len(foreign)-len(notReady), len(p.Servers), "server")
+	verdict := servingWith("proxy", len(p.Servers)-len(down)-len(foreign)-len(notReady), len(p.Servers), "server")
+	return verdict + namesAre(down, "servers", "down") + namesAre(foreign, "servers", "in another cluster") +
+		namesAre(notReady, "servers", "not ready")
 }
 
-// namesAre returns a sentence such as "n2 and n3 are down. ", or "" if there are no names.
+// namesAre returns a sentence such as " n2 and n3 are down.", or "" if there are no names.
 func namesAre(names []string, plural, state string) string {
 	slices.Sort(names)
 	switch last := len(names) - 1; {
 	case last < 0:
 		return ""
 	case last == 0:
-		return fmt.Sprintf("%s is %s. ", names[0], state)
+		return fmt.Sprintf(" %s is %s.", names[0], state)
 	case last < maxNamed:
-		return fmt.Sprintf("%s and %s are %s. ", strings.Join(names[:last], ", "), names[last], state)
+		return fmt.Sprintf(" %s and %s are %s.", strings.Join(names[:last], ", "), names[last], state)
 	}
-	return fmt.Sprintf("%d %s are %s. ", len(names), plural, state)
+	return fmt.Sprintf(" %d %s are %s.", len(names), plural, state)
 }
 
 // servingWith returns a sentence such as "The cluster is serving with 2 of 3 nodes."

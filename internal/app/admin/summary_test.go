@@ -22,16 +22,16 @@ func TestServiceState(t *testing.T) {
 		"":          "n1 is not serving: it is not a member of a cluster yet.",
 		"L":         "The cluster is serving with its only node.",
 		"LFF":       "The cluster is serving with 3 of 3 nodes.",
-		"LXF":       "n2 is down. The cluster is serving with 2 of 3 nodes.",
-		"LXB":       "n2 is down. n3 is not ready. The cluster is serving with 1 of 3 nodes.",
-		"LFK":       "n3 is unable to decrypt stored data. The cluster is serving with 3 of 3 nodes.",
-		"Lxx":       "n2 and n3 are down. The cluster is serving with 1 of 3 nodes.",
-		"LXX":       "n2 and n3 are down. The cluster is not serving: it needs 2 of its 3 voters.",
-		"CXC":       "n2 is down. The cluster is not serving: it has no leader.",
-		"CXF":       "n2 is unreachable from n1. The cluster may still be serving: n3 follows a leader.",
-		"BXB":       "n2 is unreachable from n1. The cluster may still be serving: n1 follows the leader n2.",
-		"BXX":       "n2 and n3 are unreachable from n1. The cluster may still be serving: n1 follows the leader n2.",
-		"LFFFFXXXX": "4 nodes are down. The cluster is serving with 5 of 9 nodes.",
+		"LXF":       "The cluster is serving with 2 of 3 nodes. n2 is down.",
+		"LXB":       "The cluster is serving with 1 of 3 nodes. n2 is down. n3 is not ready.",
+		"LFK":       "The cluster is serving with 3 of 3 nodes. n3 is unable to decrypt stored data.",
+		"Lxx":       "The cluster is serving with 1 of 3 nodes. n2 and n3 are down.",
+		"LXX":       "The cluster is not serving: it needs 2 of its 3 voters. n2 and n3 are down.",
+		"CXC":       "The cluster is not serving: it has no leader. n2 is down.",
+		"CXF":       "The cluster may still be serving: n3 follows a leader. n2 is unreachable from n1.",
+		"BXB":       "The cluster may still be serving: n1 follows the leader n2. n2 is unreachable from n1.",
+		"BXX":       "The cluster may still be serving: n1 follows the leader n2. n2 and n3 are unreachable from n1.",
+		"LFFFFXXXX": "The cluster is serving with 5 of 9 nodes. 4 nodes are down.",
 	} {
 		var list []raftstore.Member
 		for i, kind := range members {
@@ -51,11 +51,11 @@ func TestServiceState(t *testing.T) {
 
 func TestProxyServiceState(t *testing.T) {
 	p := Proxy{Servers: []ProxyServer{{Name: "a", State: "ready"}, {Name: "b", State: "down"}}}
-	if got := p.ServiceState(); got != "b is down. The proxy is serving with 1 of 2 servers." {
+	if got := p.ServiceState(); got != "The proxy is serving with 1 of 2 servers. b is down." {
 		t.Error(got)
 	}
 	p.Servers[0].State = "waiting"
-	if got := p.ServiceState(); got != "b is down. a is not ready. The proxy is not serving: no server is ready." {
+	if got := p.ServiceState(); got != "The proxy is not serving: no server is ready. b is down. a is not ready." {
 		t.Error(got)
 	}
 }

@@ -59,7 +59,7 @@ func TestPageShowsCapacity(t *testing.T) {
 		got := b.eval(rows)
 		for _, want := range []string{
 			`\[problem\] .* Database 15 refuses writes\.`,
-			`\[\] All keys 4 % 4\d of 1 k`,
+			`\[\] All keys 4 % 4\d of 1,000`,
 			`\[\] Database 1 100 % 10 of 10 keys, .* evicts at its limit`,
 			`\[warning\] Database 2 90 % 9 of 10 keys, .* nearly full`,
 			`\[problem\] Database 15 100 % 10 of 10 keys, .* refusing writes`,

@@ -51,10 +51,11 @@ func TestPage(t *testing.T) {
 			t.Error("a busy machine does not explain this warning about a healthy cluster")
 		}
 	}
-	// layout is a JavaScript expression that returns the position of each header cell in the table of nodes.
+	// layout is a JavaScript expression that returns the position of each header cell within the table of nodes.
+	// The table itself moves if a busy machine causes many warnings.
 	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
 		const box = th.getBoundingClientRect();
-		return [th.textContent, box.x, box.y];
+		return [th.textContent, box.x, Math.round(box.y - th.closest("table").getBoundingClientRect().y)];
 	}).join(" ")`
 	before := b.eval(layout)
 	b.resize(360, 740)
@@ -64,10 +65,10 @@ func TestPage(t *testing.T) {
 	b.resize(1280, 900)
 	f.nodes[0].Kill()
 	b.waitForURL(url(1), url(2))
-	see("as seen by n[23]", `id="headline"[^>]*>! n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
+	see("as seen by n[23]", `id="headline"[^>]*>! The cluster is serving with 2 of 3 nodes\. n1 is down\.`,
 		`<li class="problem">n1: unreachable`, `class="problem"><th [^>]*>n1</th>`)
 	if after := b.eval(layout); after != before {
-		t.Errorf("the table has moved from\n%s\nto\n%s", before, after)
+		t.Errorf("the cells have moved from\n%s\nto\n%s", before, after)
 	}
 }
 

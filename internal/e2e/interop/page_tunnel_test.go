@@ -32,7 +32,7 @@ func TestPageStaysInTunnel(t *testing.T) {
 	}
 	waitForHeadline("serving with 3 of 3 nodes")
 	f.nodes[0].Kill()
-	if headline := waitForHeadline("No response from this node"); strings.Contains(headline, "Switching") {
+	if headline := waitForHeadline("No response from this node"); strings.Contains(headline, "another node") {
 		t.Fatalf("the page is about to leave: %s", headline)
 	}
 	f.ensureRunning(t)

@@ -1,6 +1,6 @@
 // Package web serves the live status page of the admin listener, which shows a cluster or a proxy's upstream servers.
-// The page's script polls GET /v1/overview, /v1/history, /v1/figures and /v1/tickets. The page loads nothing from other
-// hosts.
+// The page's script polls GET /v1/overview, /v1/history, /v1/figures and /v1/tickets. From other hosts, it loads only
+// alive.svg, to find another node that responds.
 package web
 
 import (
@@ -13,19 +13,20 @@ import (
 	"time"
 )
 
-//go:embed page.html page.css page.js
+//go:embed page.html page.css page.js alive.svg
 var files embed.FS
 
-// policy is the page's Content-Security-Policy. It allows resources only from the same listener, and forbids embedding
-// the page in a frame.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// policy is the page's Content-Security-Policy. It allows only images from other listeners, and forbids embedding the
+// page in a frame.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; " +
+	"img-src data: http: https:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// Handle registers the status page at / on mux, together with its style sheet and script.
+// Handle registers the status page at / on mux, together with its other files.
 func Handle(mux interface{ Handle(string, http.Handler) }) {
 	mux.Handle("GET /{$}", file("page.html"))
 	mux.Handle("GET /page.css", file("page.css"))
 	mux.Handle("GET /page.js", file("page.js"))
+	mux.Handle("GET /alive.svg", file("alive.svg"))
 }
 
 func file(name string) http.Handler {
