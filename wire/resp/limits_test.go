@@ -135,14 +135,12 @@ func TestLargeTransaction(t *testing.T) {
 	for range 2 {
 		p.Send("MULTI\r\n")
 		p.Want("+OK\r\n")
-		for range 63 {
+		for range 64 {
 			p.Send(command("SET", "a", value))
 			p.Want("+QUEUED\r\n")
 		}
-		p.Send(command("SET", "a", value))
-		p.Want("-LIMIT the transaction is too large\r\n")
 		p.Send("EXEC\r\nEXISTS a\r\n")
-		p.Want("-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
+		p.Want("-LIMIT the transaction is too large\r\n:0\r\n")
 	}
 	p.Send("MULTI\r\n" + command("SET", "b", value) + "EXEC\r\n")
 	p.Want("+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")

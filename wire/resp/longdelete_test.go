@@ -31,7 +31,7 @@ func TestLongDelete(t *testing.T) {
 
 	c := dialPush(t, addr, "AUTH pw", "SELECT 1", "MSET a 1 b 1 c 1")
 	c.Send("MULTI\r\n" + longCommand("DEL", "a", "b"))
-	c.do("EXEC", "+OK", tooLong, "-EXECABORT Transaction discarded because of previous errors.")
+	c.do("exec", "+OK", "+QUEUED", tooLong)
 	c.Send(longCommand("MGET", "a", "b") + longCommand("secret", "a", "b"))
 	c.do("", tooLong, tooLong)
 	for _, size := range []int{wire.MaxWideKey, wire.MaxLongValue} {

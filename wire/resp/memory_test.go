@@ -152,9 +152,8 @@ func TestQueueWithoutMemory(t *testing.T) {
 		c := fronttest.Dial(t, addr)
 		c.Send("MULTI\r\nSET a 1\r\n" + command("SET", "b", strings.Repeat("x", 100_000)) +
 			"SET c 1\r\nEXEC\r\nDBSIZE\r\n")
-		c.Want("+OK\r\n+QUEUED\r\n" +
-			"-OVERLOADED too many large commands are under way: try again, or with fewer keys at a time\r\n" +
-			"+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
+		c.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n" +
+			"-OVERLOADED too many large commands are under way: try again, or with fewer keys at a time\r\n:0\r\n")
 	})
 }
 

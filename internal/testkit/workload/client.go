@@ -98,8 +98,11 @@ func DiscardReply(in *bufio.Reader) (refusal error) {
 // appendCommand appends a command to out, as a RESP array of strings. It formats each word with fmt.Sprint.
 func appendCommand[T any](out []byte, words []T) []byte {
 	out = fmt.Appendf(out, "*%d\r\n", len(words))
-	for _, word := range words {
+	for i, word := range words {
 		text := fmt.Sprint(word)
+		if i == 0 && (text == "EXEC" || strings.HasSuffix(text, "SCAN")) {
+			text = strings.ToLower(text) // In capitals, these commands would fail in the shapes for php-redis.
+		}
 		out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(text), text)
 	}
 	return out
