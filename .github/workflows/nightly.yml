@@ -22,7 +22,7 @@ jobs:
           - {name: sim-mutants, run: make sim-mutants}
           - {name: soak, run: make soak, go: 1.27.x, minutes: 360} # uses the race detector
           - {name: stress, run: make stress, minutes: 360}
-          - {name: upgrade, run: make upgrade} # from every release
+          - {name: upgrade, run: make upgrade} # from every cluster level
           - {name: fuzz, run: make fuzz}
           - {name: attack, run: make attack}
           - {name: limits, run: make limits}

@@ -1,0 +1,96 @@
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
+)
+
+// doOnce sends one Redis command on a connection of its own.
+func doOnce(address string, command ...string) (string, error) {
+	conn, err := workload.Dial(address, testutil.Timeout)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	return conn.Do(command...)
+}
+
+// checkLevel checks that s is at the given cluster level.
+func (f *upgradeCluster) checkLevel(s *procs.Server, want int) {
+	f.t.Helper()
+	testutil.Until(f.t, func() error {
+		st, err := s.Status(f.ctx)
+		if err == nil && st.Level != want {
+			err = fmt.Errorf("%s is at level %d, want %d", s.Name, st.Level, want)
+		}
+		return err
+	})
+}
+
+// bootstrapMixed starts new clusters from one -cluster list, with nodes of the last release and of this source. The
+// last release begins a cluster at firstLevel, and raises the level only once all members run.
+func bootstrapMixed(t *testing.T, before, after string) {
+	for name, c := range map[string]struct {
+		bins   [3]string
+		isLate bool // whether the third node starts only when the others serve
+	}{
+		"old, old, new":      {bins: [3]string{before, before, after}},
+		"new, old, old":      {bins: [3]string{after, before, before}},
+		"old, new, new":      {bins: [3]string{before, after, after}},
+		"new, new, old":      {bins: [3]string{after, after, before}},
+		"old, old, late new": {bins: [3]string{before, before, after}, isLate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := &upgradeCluster{recorder: recorder{t: t, bin: before}, ctx: t.Context()}
+			var err error
+			f.servers, err = procs.NewCluster(f.config(t.TempDir()), 3)
+			testutil.OK(t, err)
+			f.servers.KillOnCleanup(t)
+			var redis []string
+			for i, s := range f.servers {
+				flags, address := f.redisFlags()
+				redis = append(redis, address)
+				s.Flags(append(flags, "-disk-reserve", "0", "-cluster", f.servers.Members())...)
+				s.Command[0] = filepath.Join(c.bins[i], "dc_server")
+				if c.isLate && i == 2 {
+					f.awaitReady(f.servers[0])
+				}
+				testutil.OK(t, s.Start())
+			}
+			for i, s := range f.servers {
+				f.awaitReady(s)
+				f.checkLevel(s, oldestLevel)
+				if got, err := doOnce(redis[i], "HINCRBY", "hash", "n", "1"); got != fmt.Sprint(i+1) {
+					t.Errorf("HINCRBY at %s: got %v, %v, want %d", s.Name, got, err, i+1)
+				}
+			}
+		})
+	}
+}
+
+// rollBackHeld creates a cluster with the newer programs and -hold-level, and then rolls it back and forward node by
+// node. Finally it removes the flag.
+func rollBackHeld(t *testing.T, before, after string) {
+	c := oldSetup{before: after, after: after, isHeld: true}.start(t)
+	conn := dialRedis(t, c.redis["n2"])
+	var err error
+	c.admin(c.servers[1].Dir, "-connect", "UNIX:admin.sock", "tickets", "create", ticketSet)
+	c.held.Keyspace, err = fillKeyspace(c.ctx, conn, c.connect(c.servers[1]))
+	testutil.OK(t, err)
+	for _, bin := range []string{before, after} {
+		for _, s := range c.servers {
+			s.Kill()
+			c.startWith(bin, s)
+			c.checkLevel(s, oldestLevel)
+		}
+		c.checkContents(c.servers...)
+	}
+	c.removeHoldLevel()
+	c.restartWith(after, c.servers[0])
+	c.checkUpgraded()
+}
