@@ -6,10 +6,9 @@ import (
 	"github.com/distcache/distcache/internal/base/internalkey"
 )
 
-// A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
-// paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, an exact expiry time, a
-// message, [DoTouch], or notifications. An older server refuses a wide request and changes nothing. A server whose
-// cluster still has older nodes responds UnknownRequest.
+// A READ or CHANGE request is wide if it uses something that needs a store.Wide: a page or a root of a paged
+// collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, an exact expiry time, a message,
+// [DoTouch], or notifications. A server with any other store refuses a wide request and changes nothing.
 
 // Limits of a wide READ or CHANGE request. The limit on its size is still [MaxChange].
 const (
@@ -221,5 +220,5 @@ func (p *Part) Size() int {
 }
 
 // ScanWide is added to the database number of a SCAN request by a client that accepts empty and long keys. Without it,
-// the server skips such keys. An older server responds Corrupt to it.
+// the server skips such keys.
 const ScanWide = 0x80
