@@ -56,12 +56,16 @@ func totalLoss(c *cluster) {
 
 	c.follow(c.guide("containers.md", `"suspend": false`))
 	c.runBackupJob("third-night")
-	files = listedBackups(c.run("kubectl logs job/third-night"))
-	c.expectBackupFiles(files)
+	files = c.backupFiles()
+	if len(files) != 4 {
+		c.t.Fatalf("the volume has the backups %q, want four", files)
+	}
 	c.mustFail(c.guide("containers.md", "create job remove")[0], "file") // It must not delete without a name.
 	c.followWithFile("create job remove", files[0])
 	c.run("kubectl wait --for=condition=Complete --timeout=5m job/remove")
-	c.expectBackupFiles(files[1:])
+	if got := c.backupFiles(); !slices.Equal(got, files[1:]) {
+		c.t.Errorf("the volume has the backups %q, want %q", got, files[1:])
+	}
 	c.run("grep -l " + valuePrefix + " ../claims/*/" + filepath.Base(files[len(files)-1]))
 }
 
@@ -72,14 +76,11 @@ func (c *cluster) runBackupJob(name string) {
 	c.run("kubectl wait --for=condition=Complete --timeout=5m job/" + name)
 }
 
-// expectBackupFiles checks the sorted paths of the files in the backup volume.
-func (c *cluster) expectBackupFiles(want []string) {
+// backupFiles returns the sorted paths that a job sees for the files in the backup volume.
+func (c *cluster) backupFiles() (paths []string) {
 	c.t.Helper()
-	var got []string
 	for _, path := range strings.Fields(c.run("ls ../claims/*/*.backup")) {
-		got = append(got, "/backup/"+filepath.Base(path))
+		paths = append(paths, "/backup/"+filepath.Base(path))
 	}
-	if !slices.Equal(got, want) {
-		c.t.Errorf("the backup volume has the files %q, want %q", got, want)
-	}
+	return paths
 }
