@@ -111,7 +111,7 @@ func TestMemoryIsTakenBeforeReading(t *testing.T) {
 func TestCommandsBeyondTheBudget(t *testing.T) {
 	const (
 		needsMore = "-LIMIT this command needs more memory than the server's -memory-limit allows\r\n"
-		tooLarge  = "-LIMIT a transaction can change up to 4 MiB here (1024 keys during an upgrade)\r\n"
+		tooLarge  = "-LIMIT a transaction can change up to 4 MiB, or 32 MiB with only SET and MSET\r\n"
 	)
 	withBudget(t, resp.Limits{}, func(t *testing.T, _ *budget.Budget, addr string) {
 		c := fronttest.Dial(t, addr)

@@ -7,7 +7,7 @@
 //  3. The record [Functions] is exempt from rule 2. The Redis front end writes it back after a flush, and subtracts it
 //     from key counts. Released proxies do the same, so a store must not do it a second time.
 //  4. A key that starts with [StagingPrefix] is reserved, but is not an internal record. It is the temporary owner of a
-//     staged tree. Key counts and backups omit it, and a flush deletes it.
+//     staged tree, or a piece of package stagedcommit. Key counts and backups omit it, and a flush deletes it.
 //  5. A staged tree and its owner are never evicted, and do not count towards the store's limits until a commit gives
 //     the tree another owner. Staged trees have their own limits; see [Usage.AllowsStaging].
 //  6. The record [Access] is stored even if other internal records have used up the limits, or a disk is nearly full. A

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
@@ -16,7 +17,7 @@ const leadTolerance = 50
 // The median seems too early after a slow response, or if one of only two clocks is slow. So the lead rises only as far
 // as every member's clock confirms it.
 func (r *Replica) newLead() (lead uint64, needed bool) {
-	if r.State.Level() < level.ClockLead || !r.Clock.HasMedian() {
+	if r.State.Level() < level.ClockLead || !r.Clock.HasMedian() || mutant.IgnoreLead {
 		return 0, false
 	}
 	recorded, overMedian := int64(r.State.Lead()), max(0, -r.Clock.Behind().Milliseconds())

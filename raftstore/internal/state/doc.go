@@ -8,7 +8,7 @@
 //   - A namespace is the set of all sessions, one database of records, or the pages of one database's large
 //     collections. Pages are stored like records, but belong to the record that is their root (trees.go).
 //   - Staged items are not visible yet. A restore stages whole namespaces (replace.go), and a transaction stages
-//     temporary copies of large collections (staging.go).
+//     temporary copies of large collections (staging.go) or the pieces of a large commit (pieces.go).
 //   - To touch a record is to change only its TTL (touch.go).
 //   - Log time is the highest timestamp of any applied entry, in Unix milliseconds. Items expire by log time.
 //   - Sealed data is encrypted at rest; see package seal.

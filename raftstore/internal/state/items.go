@@ -56,6 +56,9 @@ func (s *space) setValue(r ref, x item) {
 		s.internal[string(x.id)] = value
 		s.noteLimit(string(x.id))
 	}
+	if s.index.at(r).staging {
+		s.notePiece(value)
+	}
 }
 
 // reseal replaces the data of record r with a re-encrypted copy of the same value. The record's version does not
@@ -108,7 +111,9 @@ func (m *Machine) remove(s *space, r ref) {
 		s.noteLimit(key)
 	}
 	if x := s.index.at(r); x.internal || x.staging {
-		s.held.set(item{id: s.index.appendID(nil, r)})
+		key := s.index.appendID(nil, r)
+		s.held.set(item{id: key})
+		delete(s.pieces, string(key))
 	}
 	s.index.remove(r)
 }

@@ -42,7 +42,7 @@ func (m *Machine) applyWithReplies(op *entry.Op, h entry.Header) entry.Result {
 			return entry.Result{Status: ReplyRefused}
 		}
 	}
-	result := m.applyChange(op, h)
+	result := m.applyChangeOrPieces(op, h)
 	if result.Status == wire.OK && !mutant.ForgetReplies {
 		for reply := range entry.Replies(op.Replies) {
 			s := m.c.clientSessions.find(reply.Origin)

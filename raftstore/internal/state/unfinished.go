@@ -1,12 +1,16 @@
 package state
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
-// Unfinished identifies the large transactions (staging.go) and the restore (replace.go) that had staged items at one
-// moment. Staged items are invisible copies, so a client's deletion does not remove them.
+// Unfinished identifies the large transactions (staging.go, pieces.go) and the restore (replace.go) that had staged
+// items at one moment. Staged items are invisible copies, so a client's deletion does not remove them.
 type Unfinished struct {
 	trees   []treeID
-	restore string // restore is the ID of the restore, or "" if there was none.
+	pieces  []string // pieces holds the keys of the staged pieces.
+	restore string   // restore is the ID of the restore, or "" if there was none.
 }
 
 // Unfinished returns the large transactions and the restore that have staged items now.
@@ -17,6 +21,7 @@ func (m *Machine) Unfinished() (u Unfinished) {
 		for number := range s.forest.staging {
 			u.trees = append(u.trees, treeID{s.at, number})
 		}
+		u.pieces = slices.AppendSeq(u.pieces, maps.Keys(s.pieces))
 	}
 	if m.c.staged != nil {
 		u.restore = m.c.staged.id
@@ -30,5 +35,10 @@ func (m *Machine) HasFinished(earlier Unfinished) bool {
 	if earlier.restore != "" && earlier.restore == now.restore {
 		return false
 	}
-	return !slices.ContainsFunc(earlier.trees, func(id treeID) bool { return slices.Contains(now.trees, id) })
+	return !overlap(earlier.trees, now.trees) && !overlap(earlier.pieces, now.pieces)
+}
+
+// overlap reports whether a and b have an element in common.
+func overlap[T comparable](a, b []T) bool {
+	return slices.ContainsFunc(a, func(x T) bool { return slices.Contains(b, x) })
 }
