@@ -43,7 +43,9 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		workload.Run(ctx, cfg, workload.WithoutStarvation(workload.Names())...)
+		// Leave out the workload whose megabytes would delay all the others, which run at the same time.
+		names := slices.DeleteFunc(workload.Names(), func(name string) bool { return name == workload.Staged })
+		workload.Run(ctx, cfg, workload.WithoutStarvation(names)...)
 	}()
 	stop := func() {
 		cancel()

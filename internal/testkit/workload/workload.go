@@ -46,7 +46,7 @@ const Starvation = "starvation"
 func UsesPages(name string) bool { return name == "backlog" || name == "lookups" }
 
 // HasLargeCommits reports whether the named workload commits more than a kilobyte at a time.
-func HasLargeCommits(name string) bool { return UsesPages(name) || name == "scan" }
+func HasLargeCommits(name string) bool { return UsesPages(name) || name == "scan" || name == Staged }
 
 // rounds maps the name of each workload to the function that runs one round of it. The function reports whether it got
 // enough responses to check anything.
@@ -61,6 +61,8 @@ var rounds = map[string]func(*client) bool{
 	"lookups":  lookupsRound,
 	"scan":     scanRound,
 	Bulk:       bulkRound,
+	"longread": longReadRound,
+	Staged:     stagedRound,
 	"drain":    drainRound,
 	"seat":     seatRound,
 	"dbsize":   dbsizeRound,
