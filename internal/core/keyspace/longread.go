@@ -1,0 +1,87 @@
+package keyspace
+
+import (
+	"slices"
+
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file reads more than wire.MaxParts records as of one instant, without delaying their writers.
+//
+//  1. One wide read returns the versions of all records. It is atomic, so it needs no validation, which a busy writer
+//     could make fail again and again.
+//  2. Its response has room for only store.MaxRead bytes of values. Ordinary reads fetch the omitted values.
+//  3. If one of those has changed meanwhile, another wide read takes the place of the first. Only the values that have
+//     changed are fetched again. They are few, so they rarely change again in that short time.
+//  4. A record that a transaction has examined is never replaced. Its change is a conflict, as in any other read.
+
+const (
+	// maxWideRead is the number of records in the longest read. It is the most that one Redis command can name, and
+	// leaves room in the response for each record's exact expiry time.
+	maxWideRead = 1 << 16
+	// maxRefreshes is how often a wide read is repeated before the batch treats the changes as a conflict.
+	maxRefreshes = 3
+)
+
+// wideChunk is like readChunk, but allows a wide request if the store supports that.
+func (b *batch) wideChunk(names []store.Name) []store.Name {
+	if len(names) > wire.MaxParts && b.supports(wideRequests) && !mutant.SplitLongReads {
+		return readChunk(names, maxWideRead)
+	}
+	return readChunk(names, wire.MaxParts)
+}
+
+// completeWideRead fetches the values that a wide read of names has omitted. It returns the error that aborts the
+// batch, or budget.ErrBusy.
+func (b *batch) completeWideRead(names []store.Name, how store.How) error {
+	for refreshes := 0; ; refreshes++ {
+		hasValue := func(n store.Name) bool { return !b.entry(n).leftOut }
+		changed := false
+		for omitted := slices.DeleteFunc(slices.Clone(names), hasValue); len(omitted) > 0 && b.failed == nil; {
+			chunk := readChunk(omitted, wire.MaxParts)
+			omitted = omitted[len(chunk):]
+			if err := b.reserveMemory(b.e.readHint(chunk)); err == budget.ErrBusy {
+				b.reads.count++ // The records may be of different times, so a result that rests on them is validated.
+				return err
+			}
+			changed = b.refresh(chunk, how) || changed
+		}
+		switch {
+		case b.failed != nil || !changed:
+			return b.failed
+		case refreshes == maxRefreshes:
+			b.failed = errConflict
+			return b.failed
+		}
+		b.refresh(names, how&^store.Values)
+	}
+}
+
+// refresh reads the named records again, and reports whether any has changed. If how does not ask for values, the value
+// of a changed record counts as omitted.
+func (b *batch) refresh(names []store.Name, how store.How) (changed bool) {
+	records, err := b.fetch(names, how)
+	if err != nil {
+		b.failed = err
+		return false
+	}
+	withValues := how&store.Values != 0
+	for i := range records {
+		e, r := b.entry(names[i]), &records[i]
+		if r.Version != e.version && !e.inReadSet {
+			changed = true
+			if e.hasValue && e.current != nil {
+				b.memory.read -= len(e.current.Value)
+			}
+			*e = entry{name: e.name}
+			r.LeftOut = r.LeftOut || !withValues
+		}
+		if withValues || !e.known || r.Version != e.version {
+			b.recordRead(e, r, withValues)
+		}
+	}
+	return changed
+}
