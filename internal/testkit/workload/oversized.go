@@ -64,7 +64,8 @@ func (c *client) checkEndsAgree(keys []string, writes int, write func(n int) []c
 			c.Fail(NotSerializable, "%s at %s: MGET returned %d and %d", c.key, e.Name, first, last)
 		case first < least:
 			c.Fail(StaleResponse, "%s at %s: read %d after %d was acknowledged", c.key, e.Name, first, least)
-		case least > 0:
+		}
+		if least > 0 {
 			checked.Store(true)
 		}
 	}
