@@ -91,6 +91,9 @@ func status(ctx context.Context, c *call) error {
 		line("files", "state %s, log %s%s%s", bytesize.Format(s.StateSize), bytesize.Format(s.LogSize),
 			logKindSuffix(s),
 			freeSpaceSuffix(s.LogFree))
+		if s.KeyMemoryLimit > 0 {
+			line("key memory", "%s of %s", bytesize.Format(s.KeyMemory), bytesize.Format(s.KeyMemoryLimit))
+		}
 		if s.DiskReserve > 0 {
 			line("disk", "%s free, reserve %s", bytesize.Format(s.DiskFree), bytesize.Format(s.DiskReserve))
 		}

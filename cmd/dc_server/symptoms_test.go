@@ -271,7 +271,7 @@ func TestCheckWarnsOfLowMemory(t *testing.T) {
 	}
 	for _, inMemory := range []bool{false, true} {
 		o := defaults()
-		o.memory = inMemory
+		o.memory, o.Sessions = inMemory, 1_000_000
 		if got := o.describeLowMemory(64<<20, 0); strings.Contains(got, "holds about 73400 keys") == inMemory {
 			t.Errorf("with -memory=%t, the advice is %q", inMemory, got)
 		}

@@ -25,7 +25,9 @@ func usageOf(s raftstore.Status, members []raftstore.Member) *Usage {
 		MaxBytes:    s.MaxBytes,
 	}
 	for _, m := range members {
-		if m.DiskLimit > 0 { // Only the leader reports this limit, and only while it is the tightest.
+		// Only the leader reports this limit, and only while it is the tightest. Without a limit of the operator's, the
+		// store grows beyond it.
+		if m.DiskLimit > 0 && (s.Limit != 0 || s.MaxBytes != 0) {
 			u.MaxBytes = m.DiskLimit
 		}
 	}
@@ -58,6 +60,7 @@ func sampleStore(node Node) *storeSample {
 		_, evicted := counter.Dropped()
 		sample.evicted = float64(evicted)
 	}
+	sample.refused = float64(s.KeyMemoryRefused)
 	for _, d := range s.Databases.List() {
 		sample.refused += float64(d.Refused)
 	}

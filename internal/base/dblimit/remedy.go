@@ -7,8 +7,15 @@ const (
 	EnlargeDisks  = "enlarge the disks"
 )
 
-// DiskLimitRemedy is what to do when the data have outgrown the disks.
-const DiskLimitRemedy = EnlargeDisks + ", or give the cache a lower limit with dc_admin limit"
+// DescribeDiskLimit says what happens when the data have outgrown the disks, and what to do. hasLimit is true if the
+// operator has limited the whole cluster.
+func DescribeDiskLimit(hasLimit bool) string {
+	const remedy = EnlargeDisks + ", or give the cache a lower limit with dc_admin limit"
+	if hasLimit {
+		return "writes evict keys: " + remedy
+	}
+	return "TLS sessions and limited databases give way, and writes will soon be refused: " + remedy
+}
 
 // MemoryFlushRemedy follows the advice to run "dc_admin limit DB -allow-flush". A server with -memory has no limits per
 // database, and a proxy cannot always tell such a server from a node, so the advice covers both.

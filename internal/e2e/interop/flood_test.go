@@ -18,7 +18,7 @@ import (
 
 const (
 	guideScale  = 1000                   // guideScale divides the numbers of keys in the guide.
-	floodLimit  = 1_000_000 / guideScale // floodLimit is the default of -sessions, scaled down.
+	floodLimit  = 1_000_000 / guideScale // floodLimit is -sessions 1000000, scaled down.
 	botsPerWave = 100
 	floodWaves  = 2 * floodLimit / botsPerWave
 	activeUsers = 5

@@ -72,6 +72,11 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("records_bytes", "Size of the keys and values of all records.", float64(s.RecordsBytes))
 	out.Gauge("sessions_bytes", "Size of the ids and data of all sessions and records.", float64(s.Bytes))
 	out.Gauge("sessions_bytes_limit", "Maximum total size of ids and data, or 0 for no limit.", float64(s.MaxBytes))
+	out.Gauge("key_memory_bytes", "Estimated memory that the keys take.", float64(s.KeyMemory))
+	out.Gauge("key_memory_bytes_limit", "Memory for keys on the smallest member, at which new keys are refused, or 0 "+
+		"with -sessions.", float64(s.KeyMemoryLimit))
+	out.Counter("key_memory_refused_total", "Writes that this node, as the leader, refused because no more keys fit "+
+		"in memory.", float64(s.KeyMemoryRefused))
 	out.Gauge("log_file_bytes", "Size of the Raft log on disk.", float64(s.LogSize))
 	out.Gauge("state_file_bytes", "Size of the state file.", float64(s.StateSize))
 	out.Gauge("disk_free_bytes", "Free space on the data directory's disk.", float64(s.DiskFree))

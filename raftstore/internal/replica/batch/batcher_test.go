@@ -245,11 +245,13 @@ func TestLaneIsBounded(t *testing.T) {
 	if p := b.Submit(noDeadline, removeOps("another"), c.waiter()); p != nil || c.bad != 1 {
 		t.Errorf("beyond the limit: queued = %v, rejected = %d, want false, 1", p != nil, c.bad)
 	}
-	x, late := b.gather(&b.small, before)
-	if len(late) != 0 || x == nil {
-		t.Errorf("%d operations timed out, want 0", len(late))
+	var dropped rejection
+	x, _ := b.gather(&b.small, before, &dropped)
+	if len(dropped.late) != 0 || x == nil {
+		t.Errorf("%d operations timed out, want 0", len(dropped.late))
 	}
-	none, late := b.gather(&b.small, time.Now().Add(queueTimeout+time.Second))
+	none, _ := b.gather(&b.small, time.Now().Add(queueTimeout+time.Second), &dropped)
+	late := dropped.late
 	if len(late) != maxWaitingOps-x.count || none != nil || b.small.count != 0 {
 		t.Errorf("%d operations timed out and %d are still queued, want all to time out", len(late), b.small.count)
 	}

@@ -30,7 +30,8 @@ func TestLatencyEWMA(t *testing.T) {
 // newIdleBatcher returns a Batcher that queues operations but never proposes an entry.
 func newIdleBatcher(limit int) *Batcher {
 	l := lane{limit: limit, maxBytes: maxWaitingBytes / 2}
-	return &Batcher{small: l, large: l, largeInFlight: true, kick: make(chan struct{}, 1)}
+	return &Batcher{opts: Options{Room: unlimitedRoom{}}, small: l, large: l, largeInFlight: true,
+		kick: make(chan struct{}, 1)}
 }
 
 // TestBusyIsRefused checks that an operation is rejected immediately with ErrBusy if its expected wait is too long.

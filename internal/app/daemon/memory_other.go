@@ -1,5 +1,0 @@
-//go:build !linux
-
-package daemon
-
-func cgroupMemoryLimit() int64 { return 0 }
