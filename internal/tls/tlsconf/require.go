@@ -30,7 +30,8 @@ func (s *Source) require(r requirement) error {
 // connecting. The caller must hold s.mu.
 func (s *Source) checkReplacement(next *credentials) error {
 	current := s.current.Load()
-	if next.identity.Cluster != current.identity.Cluster {
+	haveClusters := !next.isOrdinary() && !current.isOrdinary()
+	if haveClusters && next.identity.Cluster != current.identity.Cluster {
 		return withRemedy(fmt.Errorf("the new certificate is for the cluster %s, not %s", next.identity.Cluster,
 			current.identity.Cluster), "Install a certificate of this cluster, or restart to change clusters.")
 	}
@@ -65,7 +66,7 @@ func (m *credentials) checkUsage(use x509.ExtKeyUsage) error {
 		`with "dc_admin certs new".`
 	if !permits(m.cert.Leaf, use) {
 		return withRemedy(fmt.Errorf("the certificate of %s lacks the extended key usage %s, so peers would refuse it",
-			m.identity, usageNames[use]), remedy)
+			m.holder(), usageNames[use]), remedy)
 	}
 	if m.pool == nil {
 		return nil
@@ -119,7 +120,8 @@ func (s *Source) CanServe() error {
 	return s.require(func(current, next *credentials) error {
 		id := next.identity
 		hasUsage := permits(next.cert.Leaf, x509.ExtKeyUsageServerAuth)
-		if !id.Role.serves() && (current.identity.Role.serves() || !hasUsage) {
+		hasClientOnlyRole := !next.isOrdinary() && !id.Role.serves()
+		if hasClientOnlyRole && (current.identity.Role.serves() || !hasUsage) {
 			return withRemedy(fmt.Errorf("the certificate is for %s, and clients refuse a server with that role", id),
 				"A server needs the role node, and a proxy the role client. Run %s to issue a server certificate.",
 				Identity{id.Cluster, Node, id.Name}.issueCommand("HOST"))

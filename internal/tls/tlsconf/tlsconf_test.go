@@ -282,16 +282,16 @@ func TestLoadRefuses(t *testing.T) {
 		at    time.Time
 		want  []string
 	}{
-		{"no file", Files{filepath.Join(dir, "none"), good.Key, good.CA, 0, ""}, now, []string{"none"}},
-		{"a key without its certificate", Files{"", good.Key, good.CA, 0, ""}, now, []string{"together"}},
-		{"another's key", Files{good.Cert, second.Key, good.CA, 0, ""}, now, []string{good.Cert, second.Key}},
+		{"no file", Files{Cert: filepath.Join(dir, "none"), Key: good.Key, CA: good.CA}, now, []string{"none"}},
+		{"a key without its certificate", Files{Key: good.Key, CA: good.CA}, now, []string{"together"}},
+		{"another's key", Files{Cert: good.Cert, Key: second.Key, CA: good.CA}, now, []string{good.Cert, second.Key}},
 		{"a key that others can read", open, now, []string{open.Key, "0640", "0600"}},
-		{"another CA", Files{good.Cert, good.Key, filepath.Join(other, "ca.pem"), 0, ""}, now,
+		{"another CA", Files{Cert: good.Cert, Key: good.Key, CA: filepath.Join(other, "ca.pem")}, now,
 			[]string{good.Cert, "not signed by"}},
-		{"no CA in it", Files{good.Cert, good.Key, good.Key, 0, ""}, now, []string{good.Key, "no certificate"}},
+		{"no CA in it", Files{Cert: good.Cert, Key: good.Key, CA: good.Key}, now, []string{good.Key, "no certificate"}},
 		{"expired", good, now.Add(2 * DefaultLife), []string{good.Cert, "expired on"}},
-		{"no identity", Files{filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca-key.pem"), "", 0, ""}, now,
-			[]string{"0 URIs"}},
+		{"no identity", Files{Cert: filepath.Join(dir, "ca.pem"), Key: filepath.Join(dir, "ca-key.pem"),
+			CA: good.CA}, now, []string{"0 URIs"}},
 	} {
 		_, err := load(c.files, slog.New(slog.DiscardHandler), func() time.Time { return c.at })
 		for _, w := range c.want {

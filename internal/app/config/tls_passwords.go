@@ -1,0 +1,51 @@
+package config
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/wire"
+)
+
+// ConfigurePasswordListeners is like ConfigureListeners, for addresses whose clients present a password instead of a
+// certificate. The addresses show the certificate in files, which [TLS.Watch] and [TLS.Reload] then cover too. If files
+// names none, they show the program's own certificate.
+//
+// An expired certificate in files only causes a warning, because the program's other ports do not depend on it.
+func (t *TLS) ConfigurePasswordListeners(flag string, addresses []wire.Address, files tlsconf.Files,
+	log *slog.Logger) (err error) {
+	if !slices.ContainsFunc(addresses, wire.Address.Secure) {
+		return nil
+	}
+	source := t.source
+	if files.Cert != "" {
+		files.MayBeExpired = true
+		if source, err = tlsconf.Load(files, log.With("flag", flag+"-cert")); err != nil {
+			return UnusableFile(fmt.Sprintf("%s-cert, %[1]s-key", flag), err)
+		}
+		t.passwordSource = source
+	}
+	if source == nil || source.Leaf() == nil {
+		return Usagef("%s needs a certificate for its TLS address: set %[1]s-cert and %[1]s-key, or -certs", flag)
+	}
+	if err := source.CanServe(); err != nil {
+		return UnusableFile(flag, err)
+	}
+	config := source.Server(tlsconf.ServerOptions{MinVersion: t.version(), NoClientCert: true})
+	for i, a := range addresses {
+		if !a.Secure() {
+			continue
+		}
+		t.checkHostIn(source, flag, a, log)
+		addresses[i] = a.WithTLS(&wire.TLS{Config: config, Explain: tlsconf.Explain})
+	}
+	return nil
+}
+
+// sources returns all certificates that have been read.
+func (t *TLS) sources() []*tlsconf.Source {
+	isMissing := func(s *tlsconf.Source) bool { return s == nil }
+	return slices.DeleteFunc([]*tlsconf.Source{t.source, t.passwordSource}, isMissing)
+}
