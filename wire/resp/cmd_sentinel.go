@@ -59,7 +59,10 @@ func describing(do func(*clientConn, deployment, string) reply.Static) func(*cli
 			timeout = 0
 		}
 		// Count from the command's arrival, so that the commands of a pipeline do not wait one after another.
-		d := st.awaitMaster(cc.conn.UsesTLS(), cc.conn.Arrival().Add(timeout))
+		var d deployment
+		if !cc.usesClusterPassword() {
+			d = st.awaitMaster(cc.conn.UsesTLS(), cc.conn.Arrival().Add(timeout))
+		}
 		if d.self.at.IsZero() {
 			_, local := cc.conn.Addrs()
 			tcp, isTCP := local.(*net.TCPAddr)

@@ -65,6 +65,9 @@ func (cc *clientConn) clientTracking(args [][]byte) reply.Static {
 	if refused := o.check(tr, len(prefixes) > 0); refused != "" {
 		return refused
 	}
+	if cc.in.needsAuth {
+		return cc.deferTracking(args)
+	}
 	if tr == nil {
 		tr = &tracker{cc: cc}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -21,6 +22,14 @@ type toldReplica struct {
 	mu      sync.Mutex
 	conns   map[*clientConn]struct{}
 	polling bool
+}
+
+// replicaOf is [sentinel.replicaOf] for this connection. Sentinel does not cover the ports with cluster passwords.
+func (cc *clientConn) replicaOf() wire.Address {
+	if cc.usesClusterPassword() {
+		return wire.Address{}
+	}
+	return cc.s.sentinel.replicaOf()
 }
 
 // noteRole records which role the client has been told.
@@ -45,13 +54,11 @@ func (cc *clientConn) noteRole(replica bool) {
 // long as one of its commands blocks or waits.
 func (s *Server) awaitMasterRole() {
 	for t, again := &s.toldReplica, true; again && wait.For(s.monitor.ctx, rolePoll); {
-		isMaster := store.Ready(s.cfg.Store) == nil && s.sentinel.replicaOf().IsZero()
+		isReady, isFollower := store.Ready(s.cfg.Store) == nil, !s.sentinel.replicaOf().IsZero()
 		t.mu.Lock()
 		for cc := range t.conns {
-			if !isMaster {
-				break
-			}
-			if !serve.IsWaiting(cc.conn) && !s.blockedCalls.has(cc) {
+			isMaster := isReady && (!isFollower || cc.usesClusterPassword())
+			if isMaster && !serve.IsWaiting(cc.conn) && !s.blockedCalls.has(cc) {
 				cc.conn.End("")
 				delete(t.conns, cc)
 			}

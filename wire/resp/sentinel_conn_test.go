@@ -49,6 +49,24 @@ func TestSentinelWithoutPassword(t *testing.T) {
 	}
 }
 
+// TestTrackingWithoutPassword checks the greeting of valkey-go. Tracking must reveal nothing before AUTH, and must work
+// afterwards, because the client relies on it.
+func TestTrackingWithoutPassword(t *testing.T) {
+	s, addr := start(t, resp.Config{Sentinel: []string{"mymaster"}, Password: "secret"})
+	c, writer := dialPush(t, addr, "HELLO 3"), dialPush(t, addr, "AUTH secret")
+	for _, options := range []string{"ON BCAST", "ON REDIRECT 1", "ON OPTOUT PREFIX k"} {
+		c.do("CLIENT TRACKING "+options, noAuth)
+	}
+	c.do("CLIENT TRACKING ON OPTOUT", "+OK")
+	c.do("GET k", noAuth)
+	if n := s.Stats().TrackingClients; n != 0 {
+		t.Errorf("%d clients are tracking before AUTH", n)
+	}
+	c.prepare("AUTH secret", "GET k")
+	writer.do("SET k v", "+OK")
+	c.do("", "invalidate k")
+}
+
 // TestSentinelEventsWithoutPassword checks that a subscriber without the password gets Sentinel's events, but no other
 // messages and no keyspace notifications, and that it cannot change which events are published.
 func TestSentinelEventsWithoutPassword(t *testing.T) {

@@ -49,8 +49,8 @@ type Config struct {
 	OutageTimeout time.Duration
 	// Match reports whether a channel matches a subscribed pattern.
 	Match func(pattern, channel string) bool
-	// Guard holds the access rules if Store is a node, and is nil otherwise. The hub calls OnRulesChanged, without its
-	// lock, before it delivers the first events under new rules.
+	// Guard holds the access rules if Store is a node, or a proxy that checks passwords. Otherwise it is nil. The hub
+	// calls OnRulesChanged, without its lock, before it delivers the first events under new rules.
 	Guard          *access.Guard
 	OnRulesChanged func()
 }

@@ -20,8 +20,8 @@ import (
 //     leases that retry.go calls turns and reservations.
 //  5. A commit names its clients, so that the node can check it again until it is applied.
 //
-// On a proxy there are no rights to check. If a node refuses a batch, its transactions are retried one at a time, so
-// only those that lack access fail (see mayFitAlone).
+// On a proxy, only the clients with a password have rights to check. If a node refuses a batch, its transactions are
+// retried one at a time, so only those that lack access fail (see mayFitAlone).
 
 // authorize returns wire.Denied unless the client may read all records in txn.Names. A transaction that names no
 // records, such as INFO, may have to work without a leader.

@@ -93,7 +93,7 @@ func TestBlockTakesEffectWithinASecond(t *testing.T) {
 }
 
 func TestLossOfAChannelTakesEffectWithinASecond(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		s.allow("blog*", access.Rule{Write: access.Grant{Databases: []int{3}, Channels: []string{"blog:", "news:"}}})
 		e := via(s, "blog")
@@ -105,7 +105,7 @@ func TestLossOfAChannelTakesEffectWithinASecond(t *testing.T) {
 }
 
 func TestLossOfADatabaseTakesEffectWithinASecond(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 3)
 		s.allow("blog*", databases(3, 4))
 		follower := s.Followers()[0]
@@ -148,7 +148,7 @@ func TestFirstRulesDisturbNoPermittedClient(t *testing.T) {
 // TestCoveredSubscriptionLosesAccess checks a subscription that loses its access while another client's permitted
 // pattern matches the same channel, so that the server's request for events does not change.
 func TestCoveredSubscriptionLosesAccess(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		s.allow("blog*", access.Rule{Write: access.Grant{Channels: []string{"blog:", "news:"}}})
 		e := via(s, "blog")

@@ -217,7 +217,7 @@ func (s *site) fill(db int, more ...string) (wantUnchanged func()) {
 }
 
 func TestRedisCommandsOnAnotherDatabaseAreRefused(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		for _, db := range []int{0, 1} { // Database 0 has a fast path without transactions.
 			wantUnchanged := s.fill(db)
@@ -229,7 +229,7 @@ func TestRedisCommandsOnAnotherDatabaseAreRefused(t *testing.T) {
 }
 
 func TestReadOnlyRightsRefuseEveryRedisWrite(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		for name, db := range map[string]int{"reader": 3, "viewer": 0} {
 			wantUnchanged := s.fill(db)
@@ -249,7 +249,7 @@ func TestReadOnlyRightsRefuseEveryRedisWrite(t *testing.T) {
 // unrestricted client.
 func TestRedisCommandsWorkOnOwnDatabase(t *testing.T) {
 	testutil.Large(t)
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		s.allow("blog*", databases(3, 4))
 		blog, root := newWalker(via(s, "blog"), 3), newWalker(via(s, "root"), 3)
@@ -289,7 +289,7 @@ func (s *site) addShop(via route) (wantUnchanged func()) {
 }
 
 func TestRedisCommandsWithoutKeys(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		defer s.addShop(via)()
 		blog := via(s, "blog")
@@ -330,7 +330,7 @@ func TestRedisCommandsWithoutKeys(t *testing.T) {
 		})
 		each(blog, slices.Concat(unrestrictedCommands, channels("shop:")), refused)
 		each(blog, examples("PUBLISH __keyspace@3__:k set; PUBLISH blog m"), refused)
-		if blog.proxy != nil {
+		if blog.ownsProxy() {
 			each(blog, serverCommands, allowed)
 			return
 		}
@@ -351,7 +351,7 @@ func TestRedisCommandsWithoutKeys(t *testing.T) {
 }
 
 func TestRedisCountsOmitOtherApplications(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		s.addShop(via)
 		e := via(s, "blog")
@@ -382,7 +382,7 @@ func TestRedisCountsOmitOtherApplications(t *testing.T) {
 }
 
 func TestRedisCommandsThatNameASecondDatabase(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		defer s.fill(1, "SET "+secret+" "+secret)()
 		defer s.fill(3)()
@@ -415,7 +415,7 @@ func TestQueuedServerCommandIsCheckedAtExec(t *testing.T) {
 }
 
 func TestFlushOfDatabase0KeepsFunctions(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		e := via(s, "shop")
 		e.connect("SET s 1", "FLUSHDB").want("DBSIZE", "0")
@@ -424,7 +424,9 @@ func TestFlushOfDatabase0KeepsFunctions(t *testing.T) {
 		w := newWalker(e, 0)
 		w.wantRefused([]string{"FLUSHDB"})
 		w.want("FCALL_RO get 0", "10")
-		expect(t, "flush_all", e.memcachedText("flush_all"), memcachedRefusal)
+		if e.password == "" { // memcached has no passwords.
+			expect(t, "flush_all", e.memcachedText("flush_all"), memcachedRefusal)
+		}
 		w.want("FCALL_RO get 0", "10")
 		// A client without a database cannot read the libraries.
 		s.allow("blog*", databases())
@@ -434,7 +436,7 @@ func TestFlushOfDatabase0KeepsFunctions(t *testing.T) {
 
 func TestLargeDataInOwnDatabase(t *testing.T) {
 	testutil.Large(t)
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		c := via(s, "blog").connect("SELECT 3")
 		long, element := strings.Repeat("k", 3000), strings.Repeat("v", 1000)
@@ -501,13 +503,13 @@ func TestBlockedCommandsOfSeveralClients(t *testing.T) {
 }
 
 func TestMessagesAndNotificationsOfOtherApplications(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		e := via(s, "blog")
-		if enable := "CONFIG SET notify-keyspace-events KEA"; e.proxy != nil {
+		if enable := "CONFIG SET notify-keyspace-events KEA"; e.ownsProxy() {
 			e.connect(enable)
 		} else {
-			s.direct("root").connect(enable)
+			via(s, "root").connect(enable)
 		}
 		all, keys := e.connect("PSUBSCRIBE *"), e.connect("PSUBSCRIBE __keyspace@*")
 		events := e.connect("SUBSCRIBE __keyevent@3__:set")
@@ -532,7 +534,7 @@ func TestMessagesAndNotificationsOfOtherApplications(t *testing.T) {
 }
 
 func TestTrackingRevealsOnlyOwnKeys(t *testing.T) {
-	eachRoute(t, func(t *testing.T, via route) {
+	eachRedisRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		e := via(s, "blog")
 		target := e.connect()
