@@ -34,7 +34,8 @@ func helm(t *testing.T, args string) (string, error) {
 }
 
 func TestChartLint(t *testing.T) {
-	const options = " --set image=x,replicas=9,seal.secret=s,monitoring.enabled=true,backup.enabled=true"
+	const options = " --set image=x,replicas=9,seal.secret=s,monitoring.enabled=true,backup.enabled=true" +
+		",redis.auth.tlsSecret=s"
 	for _, values := range []string{"--set image=x", "-f kubernetes-values.yaml", options,
 		"--set tls.caSecret=s" + options, "--set tls.secret=s" + options, "--set tls.issuerRef.name=i" + options} {
 		if _, err := helm(t, "lint --strict ./chart "+values); err != nil {
@@ -71,6 +72,19 @@ func TestChartKeepsClientsOnOneNode(t *testing.T) {
 	_, service, _ := strings.Cut(out, "name: a-distcache-redis\n")
 	if !strings.Contains(service, "sessionAffinity: ClientIP") {
 		t.Errorf("the Redis Service spreads a client's connections over the nodes:\n%s", out)
+	}
+}
+
+func TestChartOffersPasswordsOnlyWithACertificate(t *testing.T) {
+	for _, values := range []string{"", ",redis.auth=null", ",redis.auth.tlsSecret=ours"} {
+		want := strings.HasSuffix(values, "ours")
+		out, err := helm(t, "template a ./chart --set image=x"+values)
+		testutil.OK(t, err)
+		for _, part := range []string{"name: a-distcache-redis-auth\n", "DC_SERVER_REDIS_AUTH,", `secretName: "ours"`} {
+			if strings.Contains(out, part) != want {
+				t.Errorf("with the values %q: the output has %q: got %t, want %t", values, part, !want, want)
+			}
+		}
 	}
 }
 

@@ -88,6 +88,11 @@ resources:
   requests: {storage: {{ .size }}}
 {{- end }}
 
+{{/* distcache.authSecret names the certificate of -redis-auth, or is empty. "--reuse-values" may leave out redis.auth. */}}
+{{- define "distcache.authSecret" -}}
+{{ dig "auth" "tlsSecret" "" .Values.redis }}
+{{- end }}
+
 {{/* distcache.validate makes the checks that the schema cannot make, or cannot explain. */}}
 {{- define "distcache.validate" -}}
 {{- $name := include "distcache.name" . }}
@@ -105,7 +110,7 @@ resources:
 {{- if gt (len (compact (values .Values.tls))) 1 }}
 {{- fail "set only one of tls.caSecret, tls.secret and tls.issuerRef" }}
 {{- end }}
-{{- $managed := "admin advertise certs cluster data join listen memory node open-joins peer redis redis-password-file seal tls-ca tls-cert tls-key" }}
+{{- $managed := "admin advertise certs cluster data join listen memory node open-joins peer redis redis-auth redis-auth-cert redis-auth-key redis-password-file seal tls-ca tls-cert tls-key" }}
 {{- range $flag, $_ := .Values.settings }}
 {{- if has $flag (splitList " " $managed) }}
 {{- fail (printf "settings.%s cannot be set, because the chart manages that flag" $flag) }}

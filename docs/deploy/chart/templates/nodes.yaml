@@ -89,6 +89,11 @@ spec:
             {{- if .Values.redis.enabled }}
             - {name: DC_SERVER_REDIS_PASSWORD_FILE, value: /redis/password}
             {{- end }}
+            {{- if include "distcache.authSecret" . }}
+            - {name: DC_SERVER_REDIS_AUTH, value: "TLS:6381"}
+            - {name: DC_SERVER_REDIS_AUTH_CERT, value: /redis-auth/tls.crt}
+            - {name: DC_SERVER_REDIS_AUTH_KEY, value: /redis-auth/tls.key}
+            {{- end }}
             {{- if .Values.seal.secret }}
             - {name: DC_SERVER_SEAL, value: /seal/seal.key}
             {{- end }}
@@ -104,6 +109,9 @@ spec:
             - {name: metrics, containerPort: 9100}
             {{- if .Values.redis.enabled }}
             - {name: redis-plain, containerPort: 6380}
+            {{- end }}
+            {{- if include "distcache.authSecret" . }}
+            - {name: redis-auth, containerPort: 6381}
             {{- end }}
             {{- if .Values.backup.enabled }}
             - {name: admin, containerPort: 9101}
@@ -136,6 +144,9 @@ spec:
             {{- if .Values.redis.enabled }}
             - {name: redis, mountPath: /redis, readOnly: true}
             {{- end }}
+            {{- if include "distcache.authSecret" . }}
+            - {name: redis-auth, mountPath: /redis-auth, readOnly: true}
+            {{- end }}
             {{- if .Values.seal.secret }}
             - {name: seal, mountPath: /seal, readOnly: true}
             {{- end }}
@@ -144,6 +155,10 @@ spec:
         {{- if .Values.redis.enabled }}
         - name: redis
           secret: {secretName: {{ include "distcache.passwordSecret" . | quote }}, defaultMode: 0440}
+        {{- end }}
+        {{- with include "distcache.authSecret" . }}
+        - name: redis-auth
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
         {{- with .Values.seal.secret }}
         - name: seal
