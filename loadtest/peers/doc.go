@@ -46,8 +46,9 @@
 // The flag -only selects any of these contestants. etcd, redis-server, valkey-server and memcached must be in $PATH.
 // A missing contestant is skipped with a message.
 //
-// Three flags add a variant of each distcache contestant, and compare the original with it. -baseline runs another
-// build of distcache, -few preloads fewer sessions, and -rules sets access rules (rules.go).
+// Four flags add a variant of each distcache contestant, and compare the original with it. -baseline runs another
+// build of distcache, -few preloads fewer sessions, -rules sets access rules (rules.go), and -auth makes Redis clients
+// use a password of the cluster (auth.go).
 //
 // # Workloads
 //

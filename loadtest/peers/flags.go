@@ -47,6 +47,7 @@ type options struct {
 	large      uint64
 	restart    bool
 	rules      uint64
+	auth       bool
 	interleave bool
 	baseline   string
 	few        uint64
@@ -108,6 +109,7 @@ func newOptions() (*options, *config.Set) {
 		"compare the two sizes")
 	set.Uint64(&o.rules, maxRules, "rules", "also measure distcache with this number of access rules, one of which "+
 		"restricts the workers, and compare it with distcache without rules")
+	set.Bool(&o.auth, "auth", "also measure the Redis protocol on -redis-auth, and compare it with -redis")
 	set.Group("Measurement")
 	delayFlag(set, &o.delay)
 	set.Bool(&o.restart, "restart", "after each workload, kill a dc_server follower with SIGKILL, restart it, and "+

@@ -52,6 +52,7 @@ func (t *participant) startProxies(ctx context.Context) error {
 			filepath.Join(filepath.Dir(t.entrant.path), "dc_client"),
 			"-server", "IP:" + strings.Join(t.addresses[nativeProtocol.flag], ",IP:"),
 			"-listen", "IP:" + free[0], t.entrant.speaks.flag, "IP:" + free[1]}}
+		proxy.Command = t.entrant.speaks.withListenFlag(proxy.Command)
 		if err := proxy.Start(); err != nil {
 			return err
 		}

@@ -105,6 +105,13 @@ func TestVariants(t *testing.T) {
 		"none: every")
 }
 
+// TestAuth checks that the workers of the variant -auth are served, at a node and through a proxy.
+func TestAuth(t *testing.T) {
+	buildServer(t)
+	report := runBench(t, "-interleave -only resp1,proxy3 -rounds 1 -duration 100ms -sessions 100 -auth -works set2")
+	matchAll(t, report, "set2 resp1 resp1-auth", "set2 proxy3 proxy3-auth", "none: every")
+}
+
 // TestProxies checks that -proxies adds a contestant, and that the report has the CPU time of each kind of process.
 func TestProxies(t *testing.T) {
 	buildServer(t)

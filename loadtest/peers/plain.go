@@ -25,6 +25,7 @@ type protocol struct {
 	readResult func(*bufio.Reader) ([]byte, error) // returns errMissing if the key is absent
 	// waitsForDisks makes the client follow each write with WAITAOF. It applies only to the Redis protocol.
 	waitsForDisks bool
+	password      string // if not empty, what the client sends with AUTH; see auth.go
 }
 
 // A plain is a minimal synchronous client with one connection. Its own overhead is the same for every server, which
@@ -47,7 +48,7 @@ func plainConnector(p protocol, servers []string) func(workers int) ([]client, e
 			count *= len(servers)
 		}
 		for i := range count {
-			conn, err := net.DialTimeout("tcp", servers[i%len(servers)], requestTimeout)
+			conn, err := p.dial(servers[i%len(servers)])
 			if err != nil {
 				closeAll(list)
 				return nil, err

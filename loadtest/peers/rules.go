@@ -21,6 +21,10 @@ func (c *contestant) setRules(ctx context.Context, count int) error {
 	for i := 1; i < count; i++ {
 		requests = append(requests, admin.AccessRequest{Do: "allow", Name: fmt.Sprintf("app%d-*", i), Rule: rule})
 	}
+	return c.changeAccess(ctx, requests)
+}
+
+func (c *contestant) changeAccess(ctx context.Context, requests []admin.AccessRequest) error {
 	node := c.cluster[0].Admin()
 	defer node.Close()
 	for _, request := range requests {

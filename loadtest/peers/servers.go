@@ -32,7 +32,8 @@ func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGr
 	}
 	f := &serverGroup{contestant: c, network: n, name: e.name, dir: dir, strace: strace, usage: readUsage}
 	for _, p := range f.servers {
-		if e.rules > 0 {
+		p.Command = e.speaks.withListenFlag(p.Command)
+		if e.rules > 0 || e.speaks.password != "" {
 			p.Command = append(p.Command, "-listener-name", clientName)
 		}
 		if strace != "" {
@@ -50,6 +51,9 @@ func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGr
 	}
 	if err == nil && e.rules > 0 {
 		err = f.setRules(ctx, e.rules)
+	}
+	if err == nil && e.speaks.password != "" {
+		err = f.setPassword(ctx)
 	}
 	if err != nil {
 		f.stop()

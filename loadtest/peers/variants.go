@@ -28,8 +28,8 @@ func (o *options) withProxies(entrants []entrant) (list []entrant) {
 	return list
 }
 
-// withVariants returns entrants with the variants of distcache that the flags -baseline, -few and -rules ask for. A
-// variant has its own server processes, and the report compares the original with it.
+// withVariants returns entrants with the variants of distcache that the flags -baseline, -few, -rules and -auth ask
+// for. A variant has its own server processes, and the report compares the original with it.
 func (o *options) withVariants(entrants []entrant) ([]entrant, error) {
 	var list []entrant
 	for _, e := range entrants {
@@ -51,6 +51,11 @@ func (o *options) withVariants(entrants []entrant) ([]entrant, error) {
 		if e.ours() && o.rules > 0 {
 			v := e.variant("rules", fmt.Sprintf("%d access rules, one of which restricts the workers", o.rules))
 			v.rules = int(o.rules)
+			variants = append(variants, v)
+		}
+		if e.ours() && o.auth && e.speaks.flag == redisProtocol.flag {
+			v := e.variant("auth", "on -redis-auth, with a password of the cluster")
+			v.speaks.password = workerPassword
 			variants = append(variants, v)
 		}
 		for _, v := range variants {
