@@ -58,7 +58,7 @@ const (
 // Summarize builds an Overview from a node's status s and its list of members.
 func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	o := Overview{Node: s.Node, Version: s.Version, Leader: s.Leader, Term: s.Term, Problems: []loadstats.Problem{},
-		Members: slices.Clone(members), Slowest: []loadstats.Slow{}, Databases: s.Databases.List(),
+		Members: slices.Clone(members), Slowest: []loadstats.Slow{}, Databases: databasesOf(s, members),
 		Usage: usageOf(s, members)}
 	if s.Role == RoleMemory {
 		o.Members = []raftstore.Member{{Name: s.Node, Role: s.Role, Sessions: s.Sessions, Records: s.Records,

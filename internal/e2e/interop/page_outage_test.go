@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/keymemory"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -56,9 +57,10 @@ func (p *pageTest) fill(db, keys int) error {
 	testutil.OK(p.t, err)
 	defer conn.Close()
 	_, err = conn.Do("SELECT", fmt.Sprint(db))
-	for from := 0; from < keys && err == nil; from += 50 {
+	step := max(50, min(1000, keys/50))
+	for from := 0; from < keys && err == nil; from += step {
 		args := []string{"MSET"}
-		for i := from; i < min(keys, from+50); i++ {
+		for i := from; i < min(keys, from+step); i++ {
 			args = append(args, fmt.Sprint(i), "value")
 		}
 		_, err = conn.Do(args...)
@@ -233,4 +235,26 @@ func TestPageKeepsASelection(t *testing.T) {
 		}
 		p.checkLayout(c.name)
 	}
+}
+
+func TestPageShowsTheMemoryForKeys(t *testing.T) {
+	p := newPageTest(t, "-memory-limit", "52MiB")
+	var fit int
+	testutil.Eventually(t, "the node knows its limit", func() bool {
+		status, err := p.nodes[0].Status(t.Context())
+		fit = int(status.KeyMemoryLimit / keymemory.PerKey)
+		return err == nil && fit > 0
+	})
+	p.open(p.pages[0])
+	testutil.OK(t, p.fill(0, fit*85/100))
+	p.waitForText("#capacity .warning", `^Key memory 8\d % .* nearly full$`)
+	p.waitForText("#problems .warning", `8\d% of the keys that fit in memory`)
+	p.checkLayout("8-memory-warning")
+	if p.fill(1, fit) == nil {
+		t.Fatal("no key was refused")
+	}
+	p.waitForText("#capacity .problem", `^Key memory .* refusing new keys`)
+	p.waitForText("#problems .problem", "new keys are refused")
+	p.waitForText("#headline", `^! .* New keys are refused\.`)
+	p.checkLayout("8-memory-full")
 }
