@@ -27,8 +27,8 @@ func NodeName(dir string) (string, error) {
 	return id.Name, err
 }
 
-// NodeLevel returns the cluster level of the files in dir, or 0 if dir has no node yet. For level 9, it returns a lower
-// number. It may be called while the node runs.
+// NodeLevel returns the cluster level of the files in dir, or 0 if dir has no node yet. For the files of the first
+// release, it returns their format's number, which is lower than any level. It may be called while the node runs.
 func NodeLevel(dir string) (int, error) {
 	id, err := datadir.Read(dir)
 	if errors.Is(err, os.ErrNotExist) {

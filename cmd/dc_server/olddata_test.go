@@ -19,7 +19,7 @@ func TestCheckRecognizesTheDataOfAnOpenRelease(t *testing.T) {
 	held := start(t, append(args, "-hold-level")...)
 	testutil.Eventually(t, "the node has the old level", func() bool {
 		level, err := raftstore.NodeLevel(opts.Dir)
-		return err == nil && level == lastOpenLevel
+		return err == nil && level == protectedLevel-1
 	})
 	testutil.OK(t, held.Stop())
 	if !opts.hasOldData() {
