@@ -103,7 +103,9 @@ func TestFlagsInTargetDifferFromRedis(t *testing.T) {
 func TestHiddenFlagsPreventACopyAndAreReportedAsUnchecked(t *testing.T) {
 	for warning, hide := range map[string]func(*testing.T, *Conn) *Conn{
 		"does not know DC.FLAGS": func(_ *testing.T, c *Conn) *Conn { return asOlderRelease(c) },
-		"may not send DC.FLAGS":  func(_ *testing.T, c *Conn) *Conn { return restricted(c, forbidCommands("DC.FLAGS")) },
+		"may not send DC.FLAGS": func(_ *testing.T, c *Conn) *Conn {
+			return restricted(c, forbidCommands("DC.FLAGS"))
+		},
 	} {
 		t.Run(warning, func(t *testing.T) {
 			hidden := startDistcache(t)
