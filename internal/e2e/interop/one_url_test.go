@@ -1,7 +1,7 @@
 package interop
 
 import (
-	"crypto/tls"
+	cryptotls "crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"net"
@@ -89,8 +89,8 @@ func (p *sharedPort) dial(t *testing.T, password string) (*workload.Conn, error)
 	testutil.OK(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
-	nc, err := tls.Dial("tcp", net.JoinHostPort("127.0.0.1", p.port()),
-		&tls.Config{RootCAs: roots, ServerName: "localhost"})
+	nc, err := cryptotls.Dial("tcp", net.JoinHostPort("127.0.0.1", p.port()),
+		&cryptotls.Config{RootCAs: roots, ServerName: "localhost"})
 	testutil.OK(t, err)
 	t.Cleanup(func() { nc.Close() })
 	c := workload.NewConn(nc, testutil.Timeout)
