@@ -11,8 +11,8 @@ import (
 // builds a [Request] and calls the function. Use it to wrap a store for sessions or for memcached clients.
 //
 // A Func is not a [Keyspace], even if the store that it wraps is. A Redis server on a Func therefore has no collections
-// and no atomic transactions. To keep them, wrap the store in a struct that embeds the interfaces [Wide] and [Feed], as
-// the example WrapStore of package resp does.
+// and no multi-key transactions. To keep them, wrap the store in a struct that embeds the interfaces [Wide] and [Feed],
+// as the example WrapStore of package resp does.
 type Func func(context.Context, *Request) Result
 
 var _ Records = Func(nil)
