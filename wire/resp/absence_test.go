@@ -18,6 +18,9 @@ func TestCutOffNodeEndsConnections(t *testing.T) {
 			producer := c.dial(node, "SELECT 1", "RPUSH other 1")
 			subscriber, events := c.dial(node, "SUBSCRIBE news"), c.dial(node, "SUBSCRIBE +reboot")
 			site, formerProducer := c.dial(node, "SET session in"), c.dial(node, "SELECT 1", "LLEN jobs", "GET k")
+			invalidations := c.dial(node)
+			caching := c.dial(node, "CLIENT TRACKING ON REDIRECT "+invalidations.ask("CLIENT ID")[1:])
+			invalidations.prepare("SUBSCRIBE __redis__:invalidate")
 			majority := c.dial("n3", "SET session in")
 
 			for range 2 {
@@ -31,7 +34,7 @@ func TestCutOffNodeEndsConnections(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				c.Nodes[node].Heal()
 				c.await(node, "PING", "+PONG")
-				for _, kept := range []pushClient{worker, producer, majority, site} {
+				for _, kept := range []pushClient{worker, producer, caching, majority, site} {
 					kept.do("ECHO connected", "connected")
 				}
 				subscriber.do("PING connected", "pong connected")

@@ -170,10 +170,12 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 	return reply.OK
 }
 
-// keepTargetOpen calls [serve.Conn.KeepOpen] on the connection named by REDIRECT, if there is one.
+// keepTargetOpen calls [serve.Conn.KeepOpen] on the connection named by REDIRECT, if there is one, and
+// updates tr.redirects.
 func (tr *tracker) keepTargetOpen(delta int) {
 	if tr.redirect != 0 {
 		tr.target.conn.KeepOpen(delta)
+		tr.redirects.Store(delta > 0)
 	}
 }
 
