@@ -26,7 +26,20 @@ const (
 	transaction = "transaction" // writes the keys between MULTI and EXEC
 	luaScript   = "script"      // writes the keys in a Lua script
 	enqueue     = "enqueue"     // adds one job per key to Laravel's default queue, in one call
+
+	pipelinedTransaction = "pipelined-transaction" // is like transaction, but sends all commands at once
+	oversizedTransaction = "oversized-transaction" // is like transaction, with one more value that is too large
+	paddedTransactions   = "padded-transactions"   // tries pipelinedTransaction with many sizes, until it succeeds
+	scan                 = "scan"                  // lists all keys with SCAN, and reports the value of those it has seen
+	checkedGet           = "checked-get"           // is like multiGet, but fails if the library's result code is an error
+	readsAfterQuietSet   = "reads-after-quiet-set" // reads the keys one at a time, in a block that begins with a write
+	quietConnect         = "quiet-connect"         // is like quietSets, with a new client that has two addresses
 )
+
+// readCounts maps each batch operation that reads to the number of its keys.
+var readCounts = map[string]int{
+	multiGet: storedKeys, scan: storedKeys, checkedGet: singleKeys, readsAfterQuietSet: singleKeys,
+}
 
 const (
 	// storedKeys is the number of keys that a multi-get reads. A server sends so many responses in several pieces, and
@@ -121,8 +134,8 @@ func (c *batchClient) run(operation string, keys []string) (result batchResult, 
 
 // nextKeys returns the keys for the client's next batch. A write gets keys that do not exist yet.
 func (c *batchClient) nextKeys() []string {
-	if c.operation == multiGet {
-		return loginKeys(storedKeys)
+	if n, reads := readCounts[c.operation]; reads {
+		return loginKeys(n)
 	}
 	c.batches++
 	keys := make([]string, writtenKeys)
@@ -137,6 +150,10 @@ func (c *batchClient) nextKeys() []string {
 func (c *batchClient) runInFault() error {
 	result, err := c.run(c.operation, c.nextKeys())
 	c.storedInFault = result.Stored
+	mustReportFailure := c.operation == scan || c.operation == checkedGet
+	if err == nil && mustReportFailure && slices.Contains(result.Values, "") {
+		return fmt.Errorf("%s reported a failure as a missing key", c.operation)
+	}
 	return err
 }
 
@@ -157,14 +174,14 @@ func (c *batchClient) checkReads() error { return c.checkFinds(singleGet, loginK
 // checkWorks checks that the client's batch operation succeeds.
 func (c *batchClient) checkWorks() error {
 	keys := c.nextKeys()
-	if c.operation == multiGet {
-		return c.checkFinds(multiGet, keys)
+	if _, reads := readCounts[c.operation]; reads {
+		return c.checkFinds(c.operation, keys)
 	}
 	result, err := c.run(c.operation, keys)
 	if err != nil {
 		return err
 	}
-	mustReportKeys := c.operation != quietSets
+	mustReportKeys := c.operation != quietSets && c.operation != quietConnect
 	if result.Error != "" || mustReportKeys && !slices.Equal(result.Stored, keys) {
 		return fmt.Errorf("a healthy cluster stored %v of %v, with the error %q", result.Stored, keys, result.Error)
 	}

@@ -2,7 +2,6 @@ package interop
 
 import (
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"sync"
 	"testing"
@@ -23,8 +22,8 @@ type batchLibrary struct {
 
 func goBatches() string { return filepath.Join(scratch, "batches") }
 
-// batchLibraries returns the libraries with the settings that the manual prescribes for them.
-func batchLibraries(t *testing.T) []batchLibrary {
+// batchLibraries returns the libraries, with default settings apart from the timeouts that the manual prescribes.
+func batchLibraries() []batchLibrary {
 	const doc = "/usr/share/doc/"
 	file := func(name string) string { return filepath.Join("testdata", "batches", name) }
 	python := func(pkg string) framework {
@@ -34,8 +33,7 @@ func batchLibraries(t *testing.T) []batchLibrary {
 		return framework{command: []string{"/usr/bin/ruby", file("client.rb")}, needs: []string{doc + pkg}}
 	}
 	php := func(needs ...string) framework {
-		return framework{needs: needs, command: []string{"php", "-d", "display_errors=stderr",
-			"-d", "default_socket_timeout=" + manualSetting(t, "default_socket_timeout", "60"), file("client.php")}}
+		return framework{needs: needs, command: []string{"php", "-d", "display_errors=stderr", file("client.php")}}
 	}
 	node := func(module string) framework {
 		return framework{command: []string{"node", file("client.js")}, needs: []string{"npm"},
@@ -47,18 +45,19 @@ func batchLibraries(t *testing.T) []batchLibrary {
 		return batchLibrary{script, db, operations}
 	}
 	const predis, phpRedis = "/usr/share/php/Predis", doc + "php-redis"
-	laravel := "laravel-" + manualSetting(t, "REDIS_CLIENT", "phpredis")
+	laravel := php("/usr/share/php/Illuminate/Redis", predis, phpRedis)
 	return []batchLibrary{
-		library("dalli", ruby("ruby-dalli"), memcachedDB, multiGet, quietSets),
+		library("dalli", ruby("ruby-dalli"), memcachedDB, multiGet, quietSets, readsAfterQuietSet, quietConnect),
 		library("pymemcache", python("python3-pymemcache"), memcachedDB, multiGet, multiSet),
 		library("php-memcached-text", php(doc+"php-memcached"), memcachedDB, multiGet, multiSet),
-		library("php-memcached-binary", php(doc+"php-memcached"), memcachedDB, multiGet, multiSet),
+		library("php-memcached-binary", php(doc+"php-memcached"), memcachedDB, multiGet, multiSet, checkedGet),
 		library("gomemcache", goProgram, memcachedDB, multiGet),
 
-		library(laravel, php("/usr/share/php/Illuminate/Redis", predis, phpRedis), redisDB, multiSet, enqueue),
-		// The manual tells users of php-redis to replace transactions with scripts.
-		library("php-redis", php(phpRedis), redisDB, multiGet, pipeline, luaScript),
-		library("predis", php(predis), redisDB, multiGet, pipeline, transaction),
+		library("laravel-phpredis", laravel, redisDB, multiSet, enqueue),
+		library("laravel-predis", laravel, redisDB, multiSet, enqueue),
+		library("php-redis", php(phpRedis), redisDB, multiGet, pipeline, luaScript, transaction, pipelinedTransaction,
+			scan),
+		library("predis", php(predis), redisDB, multiGet, pipeline, transaction, pipelinedTransaction),
 		library("redis-py", python("python3-redis"), redisDB, multiGet, pipeline, transaction),
 		library("redis-rb", ruby("ruby-redis"), redisDB, multiGet, pipeline, transaction),
 		library("ioredis", node("ioredis@6.2.0"), redisDB, multiGet, pipeline, transaction),
@@ -66,16 +65,6 @@ func batchLibraries(t *testing.T) []batchLibrary {
 		library("go-redis", goProgram, redisDB, multiGet, pipeline, transaction),
 		library("rueidis", goProgram, redisDB, multiGet, pipeline, transaction),
 	}
-}
-
-// manualSetting returns the value that the manual's table of client libraries gives as NAME=VALUE. It returns
-// libraryDefault if the manual has no such setting.
-func manualSetting(t *testing.T, name, libraryDefault string) string {
-	match := regexp.MustCompile(name + `=(\w+)`).FindStringSubmatch(readGuide(t, "reference/differences.md"))
-	if match == nil {
-		return libraryDefault
-	}
-	return match[1]
 }
 
 // TestFailedBatches checks that client libraries keep their place in the replies when a batch operation fails. Each
@@ -89,7 +78,7 @@ func TestFailedBatches(t *testing.T) {
 	f.expectWarnings(symptom.KindRefusedRequests) // The full databases refuse writes.
 	storeBatchValues(t, f.places[0].redis)
 	var clients []*batchClient
-	for _, l := range batchLibraries(t) {
+	for _, l := range batchLibraries() {
 		t.Run(l.name+" is installed", func(t2 *testing.T) {
 			needs(t2, append(l.needs, l.command[0])...)
 			l.installModules(t, t2)

@@ -37,10 +37,43 @@ function php_redis(): array {
 	$client->connect('127.0.0.1', PORT);
 	$client->select(DB);
 	$script = "for i, key in ipairs(KEYS) do redis.call('set', key, ARGV[i]) end return 1";
+	$pipelined = function (array $keys, int $padding) use ($client): array {
+		with_sets($client->pipeline()->multi(), $keys)->set('padding', str_repeat('p', $padding))->exec()->exec();
+		return ['stored' => $keys];
+	};
 	return [
 		'get' => get_each($client),
 		'multi-get' => fn(array $keys): array => found($client->mget($keys) ?: []),
 		'pipeline' => fn(array $keys): array => stored($keys, with_sets($client->pipeline(), $keys)->exec()),
+		'transaction' => function (array $keys) use ($client): array {
+			with_sets($client->multi(), $keys)->exec();
+			return ['stored' => $keys]; // Applications such as Laravel notice only an exception.
+		},
+		'oversized-transaction' => function (array $keys) use ($client): array {
+			with_sets($client->multi()->set('large', str_repeat('v', 5 << 20)), $keys)->exec();
+			return ['stored' => $keys];
+		},
+		'pipelined-transaction' => fn(array $keys): array => $pipelined($keys, 1),
+		'padded-transactions' => function (array $keys) use ($client, $pipelined): array {
+			// With some of these sizes, one of the server's reads ends in front of EXEC, or within it.
+			foreach ([...range(3700, 4100), 5 << 20] as $size) {
+				try {
+					$client->close(); // The server enlarges the read buffer of a connection that has filled it.
+					$client->connect('127.0.0.1', PORT);
+					$client->select(DB);
+					return $pipelined($keys, $size);
+				} catch (RedisException $error) {
+					$errors[strtok($error->getMessage(), ' ')] = true;
+					if ($client->get('login0') !== DB . ':login0') return ['error' => "wrong value after size $size"];
+				}
+			}
+			return ['error' => implode(' ', array_keys($errors))];
+		},
+		'scan' => function (array $keys) use ($client): array {
+			[$cursor, $seen] = [null, []];
+			while (($step = $client->scan($cursor, null, 1000)) !== false) $seen += own_values($step);
+			return found(array_map(fn(string $key): ?string => $seen[$key] ?? null, $keys));
+		},
 		'script' => function (array $keys) use ($client, $script): array {
 			$arguments = [...$keys, ...array_values(own_values($keys))];
 			return stored_if($client->eval($script, $arguments, count($keys)) === 1, $keys);
@@ -56,6 +89,8 @@ function predis(): array {
 		'multi-get' => fn(array $keys): array => found($client->mget($keys)),
 		'pipeline' => fn(array $keys): array => stored($keys, with_sets($client->pipeline(), $keys)->execute()),
 		'transaction' => fn(array $keys): array => stored($keys, with_sets($client->transaction(), $keys)->execute()),
+		'pipelined-transaction' => fn(array $keys): array =>
+			stored($keys, with_sets($client->pipeline(['atomic' => true]), $keys)->execute()),
 	];
 }
 
@@ -86,6 +121,13 @@ function php_memcached(bool $binary): array {
 		'get' => get_each($client),
 		'multi-get' => function (array $keys) use ($client): array {
 			$values = $client->getMulti($keys) ?: [];
+			return found(array_map(fn(string $key): mixed => $values[$key] ?? null, $keys));
+		},
+		'checked-get' => function (array $keys) use ($client): array {
+			$values = $client->getMulti($keys) ?: [];
+			if (!in_array($client->getResultCode(), [Memcached::RES_SUCCESS, Memcached::RES_NOTFOUND])) {
+				throw new RuntimeException($client->getResultMessage());
+			}
 			return found(array_map(fn(string $key): mixed => $values[$key] ?? null, $keys));
 		},
 		'multi-set' => fn(array $keys): array => stored_if($client->setMulti(own_values($keys)), $keys),

@@ -23,14 +23,35 @@ end
 def dalli
   require "dalli"
   require "logger"
+  require "securerandom"
   Dalli.logger = Logger.new($stderr)
   client = Dalli::Client.new("127.0.0.1:#{PORT}", socket_timeout: TIMEOUT)
+  quiet_sets = lambda do |writer, keys|
+    writer.multi { keys.each { |key| writer.set(key, "#{DB}:#{key}") } }
+    {}
+  end
+  get_or_nil = lambda do |key|
+    client.get(key)
+  rescue Dalli::DalliError
+    nil
+  end
   {
-    "get" => ->(keys) { {values: keys.map { |key| client.get(key) }} },
+    "get" => lambda do |keys|
+      client.delete("missing") # A thread that is stuck in a block's mode would not read the response.
+      {values: keys.map { |key| client.get(key) }}
+    end,
     "multi-get" => ->(keys) { {values: client.get_multi(*keys).values_at(*keys)} },
-    "quiet-sets" => lambda do |keys|
-      client.multi { keys.each { |key| client.set(key, "#{DB}:#{key}") } }
-      {}
+    "quiet-sets" => ->(keys) { quiet_sets.(client, keys) },
+    "quiet-connect" => lambda do |keys|
+      quiet_sets.(Dalli::Client.new(["127.0.0.1:#{PORT}", "localhost:#{PORT}"], socket_timeout: TIMEOUT), keys)
+    end,
+    "reads-after-quiet-set" => lambda do |keys|
+      values = nil
+      client.multi do
+        client.set("fragment-#{SecureRandom.hex}", "x")
+        values = keys.map(&get_or_nil)
+      end
+      {values: values}
     end
   }
 end
