@@ -149,7 +149,7 @@ while ($line = fgets(STDIN)) {
 	$operation = $operations[array_shift($keys)];
 	try {
 		$result = $operation($keys);
-	} catch (Exception $error) {
+	} catch (Throwable $error) { // Predis 1 throws a TypeError if a pipelined EXEC fails.
 		$result = ['error' => get_class($error) . ': ' . $error->getMessage()];
 	}
 	echo json_encode($result), "\n";
