@@ -12,13 +12,13 @@ import (
 
 // These tests add to TestFailedBatches the failures that need a fault of their own; see wire/resp/phpredis.go.
 
-// startPHPRedis starts a node and a proxy with the given settings, and a php-redis script that runs operation.
-func startPHPRedis(t *testing.T, operation string, settings ...string) (*testCluster, *batchClient) {
+// startPHPRedis starts a node and a proxy, and a php-redis script that runs operation.
+func startPHPRedis(t *testing.T, operation string) (*testCluster, *batchClient) {
 	libraries := batchLibraries()
 	l := libraries[slices.IndexFunc(libraries, func(l batchLibrary) bool { return l.name == "php-redis" })]
 	needs(t, append(l.needs, l.command[0])...)
 	t.Parallel()
-	f := newTestCluster(t, 1, 1, settings...)
+	f := newTestCluster(t, 1, 1)
 	storeBatchValues(t, f.places[0].redis)
 	c := startBatchClient(t, l, operation, f.places[0])
 	testutil.OK(t, c.checkReads())
@@ -31,7 +31,7 @@ func (c *batchClient) wantException(t *testing.T, want string) {
 	result, err := c.run(c.operation, c.nextKeys())
 	testutil.OK(t, err)
 	if len(result.Stored) > 0 || !strings.Contains(result.Error, want) {
-		t.Errorf("%s stored %v with the error %q, want an error with %q", c.operation, result.Stored, result.Error, want)
+		t.Errorf("%s stored %v with the error %q, want %q in it", c.operation, result.Stored, result.Error, want)
 	}
 }
 
@@ -53,7 +53,9 @@ func TestPHPRedisLeavesOversizedTransaction(t *testing.T) {
 // TestPHPRedisStopsWaiting checks that a script gets its error before PHP's timeout, after which php-redis would give
 // each reply to the next command. The test takes 50 s.
 func TestPHPRedisStopsWaiting(t *testing.T) {
-	f, c := startPHPRedis(t, luaScript, "-redis-wait", "120")
+	f, c := startPHPRedis(t, luaScript)
+	_, err := redisCommandIn(c.redis, c.db, "BLPOP", "jobs", "0.01") // A worker makes the database's scripts wait.
+	testutil.OK(t, err)
 	f.nodes.Kill()
 	c.wantException(t, "no answer from the store")
 	f.ensureRunning(t)
