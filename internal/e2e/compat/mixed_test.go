@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/wire"
 )
 
 // doOnce sends one Redis command on a connection of its own.
@@ -71,6 +73,39 @@ func bootstrapMixed(t *testing.T, before, after string) {
 			}
 		})
 	}
+}
+
+// awaitMissingMember upgrades a follower of a cluster of the last release that is still at firstLevel, because one of
+// its members is down. The follower must serve nothing, not even local reads, until that member runs.
+func awaitMissingMember(t *testing.T, before, after string) {
+	c := &oldCluster{upgradeCluster: &upgradeCluster{recorder: recorder{t: t, bin: before}, ctx: t.Context()}}
+	var err error
+	// With five nodes, the older leader keeps its quorum while the follower restarts.
+	c.servers, err = procs.NewCluster(c.config(t.TempDir()), 5)
+	testutil.OK(t, err)
+	missing := c.servers[4]
+	flags := []string{"-disk-reserve", "0", "-reads", "local", "-timeout", "1s", "-cluster", c.servers.Members()}
+	for _, s := range c.servers {
+		s.Flags(append(flags, "-hold-level")...)
+	}
+	c.start(c.servers...)
+	for _, s := range c.servers {
+		c.awaitReady(s)
+	}
+	c.servers.Kill()
+	c.removeHoldLevel()
+	c.start(c.servers.Without(missing)...)
+
+	follower := c.servers.Without(c.leader())[0]
+	testutil.OK(t, follower.Stop())
+	c.launch(after, follower)
+	c.awaitReason(follower, missing.Name+" is unreachable")
+	if err := c.connect(follower).Have(c.ctx, []byte("id")); !errors.Is(err, wire.Disconnected) {
+		t.Errorf("a local read: got %v, want Disconnected", err)
+	}
+	c.launch(before, missing)
+	c.awaitReady(follower)
+	c.checkLevel(follower, oldestLevel)
 }
 
 // rollBackHeld creates a cluster with the newer programs and -hold-level, and then rolls it back and forward node by

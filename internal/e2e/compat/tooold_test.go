@@ -70,6 +70,7 @@ func refuseRollingUpgrade(t *testing.T, setup oldSetup) {
 		c.startWith(c.bin, s)
 	}
 	c.checkNewNodesStayOut()
+	c.checkEmptiedNodeStaysOut(c.servers[2])
 	c.checkContents(c.servers...)
 	c.checkOldLevel(c.servers...)
 }
@@ -104,6 +105,20 @@ func (c *oldCluster) checkNewNodesStayOut() {
 	if members, err := admin.Members(c.ctx); err != nil || len(members) != len(c.servers) {
 		t.Errorf("the cluster has %d members, want %d: %v", len(members), len(c.servers), err)
 	}
+}
+
+// checkEmptiedNodeStaysOut empties the member s, and checks that only the older version can take its place.
+func (c *oldCluster) checkEmptiedNodeStaysOut(s *procs.Server) {
+	c.t.Helper()
+	empty := func() {
+		testutil.OK(c.t, s.Stop())
+		testutil.OK(c.t, os.RemoveAll(s.Dir))
+	}
+	empty()
+	c.launch(c.after, s)
+	c.awaitReason(s, upgradeStep)
+	empty()
+	c.startWith(c.bin, s)
 }
 
 // newServer returns a node with a peer port and the given flags. It does not start the node.
