@@ -55,14 +55,15 @@ func TestOldDataWaitForAllMembers(t *testing.T) {
 	}
 }
 
-// checkServesNothing checks that n answers neither a read nor a write within a minute.
+// checkServesNothing checks that n answers neither a read nor a write for longer than a node waits for the level to
+// rise.
 func checkServesNothing(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	for name, request := range map[string]func(context.Context) error{
-		"read":  func(ctx context.Context) error { return n.Have(ctx, []byte("id")) },
+		"read":  func(ctx context.Context) error { return n.Have(ctx, id("r0", 32)) }, // See addInitialSessions.
 		"write": func(ctx context.Context) error { return n.Add(ctx, []byte("id"), []byte("data"), time.Hour) },
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		if err := request(ctx); !errors.Is(err, wire.Disconnected) {
 			t.Errorf("%s at %s: got %v, want Disconnected", name, n.Config.Name, err)
 		}
