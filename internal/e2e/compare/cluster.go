@@ -137,6 +137,9 @@ func (c *cluster) nodeFlags(redisAddress string) []string {
 	if c.is(limit, "keys") {
 		flags = append(flags, "-sessions", strconv.Itoa(maxKeys))
 	}
+	if c.has(highLimit) {
+		flags = append(flags, "-sessions", "1000000")
+	}
 	if c.is(limit, "bytes") {
 		flags = append(flags, "-max-bytes", strconv.Itoa(maxBytes))
 	}

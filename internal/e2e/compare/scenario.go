@@ -63,6 +63,9 @@ var (
 
 	limit = &trait{name: "limit", values: []string{"default", "keys", "keys", "keys", "bytes", "bytes", "database"},
 		allows: allowsLimit}
+	// No site reaches this limit, but it lets every database give way on a disk that the cache outgrows.
+	highLimit = &trait{name: "high-limit", values: []string{"keys", none},
+		allows: func(s scenario, value string) bool { return value == none || s.is(disk, "outgrown") }}
 	keep = &trait{name: "keep", values: []string{none, none, "logins", "queue"}, allows: allowsKeep}
 
 	tlsSessions = &trait{name: "tls", values: []string{none, "sessions"}, allows: allowsCompetitor}
@@ -73,7 +76,7 @@ var (
 // traits lists all traits in the order in which they are drawn.
 var traits = []*trait{
 	route, delay, disk, databases, loginType, loginBytes, loginTTL,
-	cache, tags, locks, limiter, queue, limit, keep, tlsSessions, bots, crowd, finished,
+	cache, tags, locks, limiter, queue, limit, highLimit, keep, tlsSessions, bots, crowd, finished,
 }
 
 func allowsDisk(s scenario, value string) bool {

@@ -66,7 +66,7 @@ func TestDefaultSeedsCoverEvictionPolicies(t *testing.T) {
 		"frequent visitors outlast bots":        "bots=flood crowd=none keep=none",
 		"TLS sessions keep their share":         "tls=sessions keep=none",
 		"logins compete with a smaller cache":   "crowd=logins databases=shared cache=similar-ttl keep=none",
-		"a cache stops growing on a tight disk": "disk=outgrown",
+		"a cache stops growing on a tight disk": "disk=outgrown high-limit=keys",
 	} {
 		if n := len(matching(t, conditions)); n < 2 {
 			t.Errorf("only %d scenarios show that %s", n, policy)
