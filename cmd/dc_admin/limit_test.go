@@ -72,3 +72,21 @@ func TestSmallByteLimitNeedsAUnit(t *testing.T) {
 		}
 	}
 }
+
+func TestPolicyOf(t *testing.T) {
+	for _, c := range []struct {
+		limit            dblimit.Limit
+		isClusterLimited bool
+		want             string
+	}{
+		{dblimit.Limit{AllowFlush: true}, false, "refuse"},
+		{dblimit.Limit{}, true, "evict"},
+		{dblimit.Limit{MaxKeys: 1}, false, "evict"},
+		{dblimit.Limit{MaxBytes: 1}, false, "evict"},
+		{dblimit.Limit{MaxKeys: 1, Keep: true}, true, "keep"},
+	} {
+		if got := policyOf(dblimit.Database{Limit: c.limit}, c.isClusterLimited); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

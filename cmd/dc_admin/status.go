@@ -105,7 +105,7 @@ func status(ctx context.Context, c *call) error {
 			line("clocks", "%s", sanitize(s.Clocks))
 		}
 	}
-	for _, row := range appendSections(nil, databaseTable(s.Databases.List(), topWidth)) {
+	for _, row := range appendSections(nil, databaseTable(s.Databases.List(), hasClusterLimit(s), topWidth)) {
 		fmt.Fprintln(tw, row)
 	}
 	return tw.Flush()

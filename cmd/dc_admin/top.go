@@ -212,7 +212,9 @@ func (o clusterView) lines(width int) []string {
 			work = append(work, wrap(sanitize(m.Name+" is "+m.Doing), width)...)
 		}
 	}
-	return appendSections(lines, problemLines(o.Problems, width), work, databaseTable(o.Databases, width),
+	isClusterLimited := o.Usage != nil && (o.Usage.MaxItems != 0 || o.Usage.MaxBytes != 0)
+	databases := databaseTable(o.Databases, isClusterLimited, width)
+	return appendSections(lines, problemLines(o.Problems, width), work, databases,
 		slowestTable(o.Slowest, width, nameWidth(o.Overview)))
 }
 
