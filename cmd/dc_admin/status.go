@@ -72,7 +72,11 @@ func status(ctx context.Context, c *call) error {
 		line("certificate", "%s, %s", sanitize(s.Certificate),
 			strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
 	}
-	line("sessions", "%s", formatUsage(s))
+	line("keys", "%d", s.Records)
+	line("TLS sessions", "%d", s.Sessions-s.Records)
+	if limits := formatLimits(s); limits != "" {
+		line("limits", "%s", limits)
+	}
 	if what := formatSealing(s); what != "" {
 		line("sealing", "%s", what)
 	}
@@ -147,20 +151,17 @@ func freeSpaceSuffix(free int64) string {
 	return ", " + bytesize.Format(free) + " of it free (reclaimed at the next restart)"
 }
 
-func formatUsage(s raftstore.Status) string {
-	text := fmt.Sprint(s.Sessions)
-	if s.Records > 0 {
-		text = fmt.Sprintf("%d, and %d records,", s.Sessions-s.Records, s.Records)
-	}
+// formatLimits says how much of the node's limits the keys and TLS sessions use together. It returns "" if the node has
+// no limit.
+func formatLimits(s raftstore.Status) string {
+	var limits []string
 	if s.Limit > 0 {
-		text += fmt.Sprintf(" of %d", s.Limit)
-	} else {
-		text = strings.TrimSuffix(text, ",") + ", no limit"
+		limits = append(limits, fmt.Sprintf("%d of %d entries", s.Sessions, s.Limit))
 	}
 	if s.MaxBytes > 0 {
-		text += fmt.Sprintf("; %s of %s", bytesize.Format(int64(s.Bytes)), bytesize.Format(s.MaxBytes))
+		limits = append(limits, bytesize.Format(int64(s.Bytes))+" of "+bytesize.Format(s.MaxBytes))
 	}
-	return text
+	return strings.Join(limits, "; ")
 }
 
 // formatSealing describes whether the node encrypts its stored data, and with which keys. It returns "" if the node has
