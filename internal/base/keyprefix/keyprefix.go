@@ -58,6 +58,7 @@ type node struct {
 	own         Group            // the keys that are counted under no child; Prefix is not set
 	keys, bytes int64            // the totals, including the children's
 	children    map[string]*node // by the next word
+	nextPruning int64            // the value of keys from which Tree.prune may run again
 }
 
 // Add counts key, whose size in bytes is size. It does not retain key.
@@ -87,8 +88,14 @@ func (t *Tree) Add(key []byte, size int64) {
 // no room.
 func (t *Tree) child(n *node, word []byte) *node {
 	child := n.children[string(word)]
-	if child != nil || len(word) == 0 || len(n.children) == maxChildren || t.size == maxPrefixes {
+	if child != nil || len(word) == 0 {
 		return child
+	}
+	if len(n.children) == maxChildren && n.keys >= n.nextPruning {
+		t.prune(n)
+	}
+	if len(n.children) == maxChildren || t.size == maxPrefixes {
+		return nil
 	}
 	if n.children == nil {
 		n.children = make(map[string]*node)
@@ -97,6 +104,21 @@ func (t *Tree) child(n *node, word []byte) *node {
 	n.children[string(word)] = child
 	t.size++
 	return child
+}
+
+// prune makes room among the children of n, by giving their keys to n if they have only a single small one.
+func (t *Tree) prune(n *node) {
+	n.nextPruning = n.keys + maxChildren // This keeps the cost per key constant, even if no child can go.
+	for word, child := range n.children {
+		if child.keys == 1 && child.isSmallPartOf(n) {
+			t.size -= child.mergeInto(&n.own)
+			delete(n.children, word)
+		}
+	}
+}
+
+func (n *node) isSmallPartOf(parent *node) bool {
+	return n.keys*rareDivisor < parent.keys && n.bytes*rareDivisor <= parent.bytes
 }
 
 // wordLen returns the length of the first word of b, with the separators around it. It returns 0 if b does not start
@@ -174,8 +196,7 @@ func (n *node) appendGroups(groups []Group, prefix string) []Group {
 	own := n.own
 	own.Prefix = prefix
 	for word, child := range n.children {
-		isSmall := child.keys*rareDivisor < n.keys && child.bytes*rareDivisor <= n.bytes
-		if isRare := isSmall || child.keys == 1; isRare {
+		if child.keys == 1 || child.isSmallPartOf(n) {
 			child.mergeInto(&own)
 		} else {
 			groups = child.appendGroups(groups, prefix+word)
@@ -187,10 +208,11 @@ func (n *node) appendGroups(groups []Group, prefix string) []Group {
 	return groups
 }
 
-// mergeInto adds all keys of n and of its children to g.
-func (n *node) mergeInto(g *Group) {
+// mergeInto adds all keys of n and of its children to g. It returns the number of those nodes.
+func (n *node) mergeInto(g *Group) (nodes int) {
 	g.merge(n.own)
 	for _, child := range n.children {
-		child.mergeInto(g)
+		nodes += child.mergeInto(g)
 	}
+	return nodes + 1
 }

@@ -60,14 +60,14 @@ func TestRandomIDsAreCountedUnderTheirPrefix(t *testing.T) {
 			tree.Add([]byte("queue:"+randomID(random)), 1)
 		}
 	}
-	// Two keys are rare, unless they are large.
+	// Two keys are rare, unless they are large. They arrive after the random prefixes have filled the table.
 	tree.Add([]byte("sess:index:1"), 50_000)
 	tree.Add([]byte("sess:index:2"), 50_000)
 	if got, want := describe(tree.Groups()), `"sess:" 50000 500000, "sess:index:" 2 100000, "queue:" 5 5`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if n := len(tree.root.children["sess:"].children); n != maxChildren {
-		t.Errorf("a prefix has %d children, want the limit of %d", n, maxChildren)
+	if n := len(tree.root.children["sess:"].children); n > maxChildren {
+		t.Errorf("a prefix has %d children, but the limit is %d", n, maxChildren)
 	}
 }
 

@@ -75,7 +75,7 @@ func TestHotCountsEachRequestOnce(t *testing.T) {
 			})
 			expect(t, "the keys", keysOf(r), "0 a 3/1, 0 h 1/0, 0 m 1/1, 0 n 1/0, 0 o 1/0, "+
 				"1 a 1/0, 1 b 1/0, 1 c 1/1, 1 script 1/1, 1 x 1/1, 1 y 1/1")
-			if len(r.Clients) != 1 || !strings.Contains(r.Clients[0].Client, "shop at ") || r.Clients[0].Requests != 14 {
+			if c := r.Clients; len(c) != 1 || !strings.Contains(c[0].Client, "shop at ") || c[0].Requests != 14 {
 				t.Errorf("the clients are %+v, want the shop with 14 requests", r.Clients)
 			}
 		}

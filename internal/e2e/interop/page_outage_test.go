@@ -238,7 +238,7 @@ func TestPageKeepsASelection(t *testing.T) {
 }
 
 func TestPageShowsTheMemoryForKeys(t *testing.T) {
-	p := newPageTest(t, "-memory-limit", "52MiB")
+	p := newPageTest(t, "-memory-limit", "64MiB")
 	var fit int
 	testutil.Eventually(t, "the node knows its limit", func() bool {
 		status, err := p.nodes[0].Status(t.Context())
@@ -253,7 +253,7 @@ func TestPageShowsTheMemoryForKeys(t *testing.T) {
 	if p.fill(1, fit) == nil {
 		t.Fatal("no key was refused")
 	}
-	p.waitForText("#capacity .problem", `^Key memory .* refusing new keys`)
+	p.waitForText("#capacity .problem", `^Key memory .* refusing keys`)
 	p.waitForText("#problems .problem", "new keys are refused")
 	p.waitForText("#headline", `^! .* New keys are refused\.`)
 	p.checkLayout("8-memory-full")
