@@ -108,6 +108,7 @@ func TestDefaultRuleNeverAppliesToAPassword(t *testing.T) {
 
 // TestForwardingLendsNoRights checks the commands that the leader executes for a follower, or with a proxy's rights.
 func TestForwardingLendsNoRights(t *testing.T) {
+	testutil.Large(t)
 	eachPasswordRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 2)
 		wantUnchanged := s.fill(1)
@@ -118,7 +119,7 @@ func TestForwardingLendsNoRights(t *testing.T) {
 			"EVAL redis.call('SELECT',1)~return~redis.call('GET','s') 0",
 			"EVAL redis.call('SELECT',1)~return~redis.call('DEL','s') 1 s", "FLUSHALL"} {
 			for _, f := range forms {
-				time.Sleep(time.Minute)
+				time.Sleep(2 * time.Second)
 				blog.must("GET s") // This renews the lease, without which nothing is forwarded.
 				if reply, ok := blog.run(f, command); ok {
 					expect(t, fmt.Sprintf("%s (%v)", command, f), reply, noPerm)
@@ -293,7 +294,7 @@ func TestRemovedPasswordClosesItsConnections(t *testing.T) {
 			"in MULTI": e.connect("MULTI", "SET k v"), "tracking": e.connect("CLIENT TRACKING ON"),
 			"blocked": e.connect()}
 		conns["blocked"].send("BLPOP jobs 0")
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Second)
 		conns["new"] = e.connect()
 		remove() // This takes one second.
 		for kind, c := range conns {
@@ -317,6 +318,7 @@ const (
 
 // TestSlowReaderRunsNoQueuedCommand checks a client that does not read its replies until its password is gone.
 func TestSlowReaderRunsNoQueuedCommand(t *testing.T) {
+	testutil.Large(t)
 	eachRemoval(t, func(t *testing.T, s *site, e *endpoint, remove func()) {
 		root := s.direct("root", s.Leader()).connect("SET page " + strings.Repeat("x", pageBytes))
 		old := "AUTH " + passwordOf("shop") + "\r\n"
@@ -373,16 +375,36 @@ func TestRotationFailsNoRequest(t *testing.T) {
 	})
 }
 
-// TestPipelineAfterAPause checks database 0, whose commands a proxy starts without a goroutine of their own. They must
-// wait for the rules without holding up the response that brings the rules.
-func TestPipelineAfterAPause(t *testing.T) {
+// A pausedConn delivers nothing that it has read while its lock is held.
+type pausedConn struct {
+	net.Conn
+	lock chan struct{}
+}
+
+func (c pausedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.lock <- struct{}{}
+	<-c.lock
+	return n, err
+}
+
+// TestLeaseEndsInAPipeline checks database 0, where the response to one command starts the next, on the goroutine that
+// reads from the node. That command must wait for the rules without holding up the response that brings the rules.
+func TestLeaseEndsInAPipeline(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
-		c := s.passwordAtProxy("shop").connect()
-		for pause := time.Duration(0); pause < 2*access.Lease; pause += access.Lease / 8 {
-			time.Sleep(pause)
-			c.must("SET a 1", "GET a", "SET b 2", "DEL a")
-		}
+		lock := make(chan struct{}, 1)
+		s.wrapProxyConn = func(nc net.Conn) net.Conn { return pausedConn{nc, lock} }
+		c := s.passwordAtProxy("shop").connect("SET k old")
+		time.Sleep(time.Millisecond)
+		lock <- struct{}{}
+		c.send("SET k new")
+		time.Sleep(access.Lease / 4)
+		c.send("GET k")
+		time.Sleep(access.Lease)
+		<-lock
+		expect(t, "SET", c.arrived(), "OK")
+		expect(t, "GET", c.arrived(), "new")
 	})
 }
 
