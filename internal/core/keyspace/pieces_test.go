@@ -40,7 +40,7 @@ func TestLargeTransactionIsAtomic(t *testing.T) {
 		if counts, _ := s.Count(ctx); counts[name("").DB].Records > 0 {
 			t.Errorf("keys are visible after %d commits", commits)
 		}
-		if commits++; commits == 3 { // The pieces that were staged so far get lost, so the transaction must start again.
+		if commits++; commits == 3 { // The staged pieces get lost, so the transaction must start again.
 			_, err := s.Wide.Commit(ctx, []wire.Part{{Do: wire.DoEmpty, DB: name("").DB}})
 			testutil.OK(t, err)
 		}
@@ -61,7 +61,10 @@ func TestLargeTransactionEmptiesItsDatabaseFirst(t *testing.T) {
 
 // TestFailedPieceHasNoEffect checks that the client learns that nothing was stored, and that no piece is left behind.
 func TestFailedPieceHasNoEffect(t *testing.T) {
-	for failure, want := range map[error]error{store.ErrFull: store.ErrFull, wire.Disconnected: keyspace.ErrNotExecuted} {
+	for failure, want := range map[error]error{
+		store.ErrFull:     store.ErrFull,
+		wire.Disconnected: keyspace.ErrNotExecuted,
+	} {
 		e, s := newInterceptedEngine(t)
 		commits := 0
 		s.commit = func(ctx context.Context, parts []wire.Part) (uint64, error) {

@@ -52,9 +52,9 @@ func (s *sim) checkDeadlines() {
 		if err != nil {
 			return err
 		}
-		r := records[0]
-		if r.ExpiresAt != deadline.UnixMilli() || (r.Timeout-time.Until(deadline)).Abs() > time.Second {
-			return fmt.Errorf("the deadline is off by %d ms, and the TTL is %v", r.ExpiresAt-deadline.UnixMilli(), r.Timeout)
+		off, left := records[0].ExpiresAt-deadline.UnixMilli(), records[0].Timeout
+		if off != 0 || (left-time.Until(deadline)).Abs() > time.Second {
+			return fmt.Errorf("the deadline is off by %d ms, and the TTL is %v", off, left)
 		}
 		return nil
 	}
