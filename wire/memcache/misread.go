@@ -9,9 +9,9 @@ import (
 // This server can fail a request of the binary protocol at points where memcached does not. This file handles three
 // such points, at which a library would misread the usual error response. quiet.go handles a fourth.
 
-// opGetWithKey and opGetWithKeyQuiet are the opcodes GETK and GETKQ, with which libmemcached reads. That library reports
-// every error status as a miss, and PHP then overwrites the login with an empty PHP session. So these requests close the
-// connection if they fail temporarily, which libmemcached does report as an error.
+// opGetWithKey and opGetWithKeyQuiet are the opcodes GETK and GETKQ, with which libmemcached reads. That library
+// reports every error status as a miss, and PHP then overwrites the login with an empty PHP session. So these requests
+// close the connection if they fail temporarily, which libmemcached does report as an error.
 //
 // The other gets keep the connection open, unless a text get has already sent values. Their clients, such as Dalli and
 // python-memcached, would avoid the server for half a minute or more after a lost connection.

@@ -18,15 +18,16 @@ import (
 // Redis hardly ever fails EXEC or SCAN as a whole, so php-redis does not expect an error there. It reports a false
 // success, or gives later replies to the wrong commands. No plain reply suits both php-redis and the other libraries.
 //
-//	failure             defect of php-redis                       shape              can go when all supported versions
-//	a pipelined EXEC    5 and 6 take the error for an empty       longQueued, or     throw on an error in reply to a
-//	                    array, and throw nothing                  appendErrorAsArray pipelined EXEC
-//	any other EXEC      5 hangs, and continues in database 0;     appendCutArray     throw on an error in reply to EXEC
-//	                    6 returns false
-//	SCAN, HSCAN, ...    5 and 6 return false, as at the end of    the connection     throw on an error in reply to SCAN
-//	                    a scan; 5 leaves the error unread         closes
-//	a wait in an        5 and 6 keep their connection after a     maxPHPWait         close a connection that has timed out
-//	outage              script has timed out
+// These are the defects of php-redis 5 and 6. Each shape can go when no version that is in use has its defect.
+//
+//  1. A pipelined EXEC: it takes an error for an empty array, and throws nothing. The shape is longQueued, or
+//     appendErrorAsArray if it is too late for that.
+//  2. Any other EXEC: after an error, version 5 hangs and then continues in database 0, and version 6 returns false.
+//     The shape is appendCutArray.
+//  3. SCAN, HSCAN, SSCAN and ZSCAN: after an error it returns false, as at the end of a scan, and version 5 leaves the
+//     error unread. So the connection closes instead.
+//  4. A wait in an outage: it keeps its connection after a script has timed out, and gives the late reply to the next
+//     command. So the wait ends after maxPHPWait.
 //
 // Predis, hiredis, Perl's Redis, Redisson and older versions of Jedis, Lettuce, redis-py and node-redis look the same,
 // so each shape must be a failure for them too. All other clients get a plain error, because the shapes would cost them
@@ -137,10 +138,11 @@ func (p phpHabits) appendOwedQueued(dst []byte, failed bool) []byte {
 func (c *call) shapeFailure(dst []byte, from int, err error) []byte {
 	// Libraries resend a SCAN until it gets a reply, so it must get every error that would recur.
 	isTransient := err == wire.Disconnected || err == keyspace.ErrNotExecuted || err == budget.ErrBusy
+	isScan := strings.HasSuffix(c.command.Name, "scan")
 	switch {
 	case c.transaction != nil:
 		return c.php.shapeFailedExec(c.client, dst, from)
-	case c.php.mayBePHP && isTransient && strings.HasSuffix(c.command.Name, "scan") && c.client.hangUpForPHP(dst[from:]):
+	case c.php.mayBePHP && isScan && isTransient && c.client.hangUpForPHP(dst[from:]):
 		serve.DelayClose(c.client.conn, phpCloseDelay)
 		return dst[:from] // Not even a header: node-redis 4 would remember it on its next connection.
 	}

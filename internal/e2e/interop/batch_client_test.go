@@ -30,8 +30,8 @@ const (
 	pipelinedTransaction = "pipelined-transaction" // is like transaction, but sends all commands at once
 	oversizedTransaction = "oversized-transaction" // is like transaction, with one more value that is too large
 	paddedTransactions   = "padded-transactions"   // tries pipelinedTransaction with many sizes, until it succeeds
-	scan                 = "scan"                  // lists all keys with SCAN, and reports the value of those it has seen
-	checkedGet           = "checked-get"           // is like multiGet, but fails if the library's result code is an error
+	scan                 = "scan"                  // reports the values of the keys that a whole SCAN has seen
+	checkedGet           = "checked-get"           // is like multiGet, but fails if the result code is an error
 	readsAfterQuietSet   = "reads-after-quiet-set" // reads the keys one at a time, in a block that begins with a write
 	quietConnect         = "quiet-connect"         // is like quietSets, with a new client that has two addresses
 )
