@@ -65,8 +65,8 @@ func hasWord(text, word string) bool {
 
 var (
 	nameByte = regexp.MustCompile(`\w`)
-	// recordedName matches a line of namesOf other than an exit status. Its group is the metric, route, JSON field, flag
-	// or setting.
+	// recordedName matches a line of namesOf other than an exit status. Its group is the metric, route, JSON field,
+	// flag or setting.
 	recordedName = regexp.MustCompile(`([-/\w]+?)(?:_bucket|_count|_sum)?(?:\{.*\}| VALUE)?$`)
 )
 
@@ -135,7 +135,8 @@ func (m manual) quotes(name string) bool {
 
 func TestOnlyShownNamesAreRecorded(t *testing.T) {
 	m := manual{
-		prose: "Pass `-listen`. Call `Settle` or `raftstore.Open`. `GET /v1/status` has `role`. Graph `distcache_wait`.",
+		prose: "Pass `-listen`. Call `Settle` or `raftstore.Open`. " +
+			"`GET /v1/status` has `role`. Graph `distcache_wait`.",
 		code:  "c, err := client.Dial(address)\nc.Get(ctx, id)",
 	}
 	names := []string{"dc_server -listen VALUE", "dc_server setting listen VALUE", "route GET /v1/status",

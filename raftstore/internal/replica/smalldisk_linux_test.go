@@ -309,7 +309,8 @@ func TestLinkedStateFileNeedsRoomForASnapshot(t *testing.T) {
 		release := testutil.FillDisk(t, disk, 1<<20)
 		follower.Start()
 		testutil.Eventually(t, "the follower names the linked disk", func() bool {
-			return strings.Contains(diskfault.Find(follower.Status().DiskTrouble, diskfault.NoRoomForSnapshot), disk+",")
+			warning := diskfault.Find(follower.Status().DiskTrouble, diskfault.NoRoomForSnapshot)
+			return strings.Contains(warning, disk+",")
 		})
 		release()
 		testutil.Eventually(t, "the follower catches up", func() bool { return follower.Ready() == nil })
