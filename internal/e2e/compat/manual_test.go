@@ -137,7 +137,7 @@ func TestOnlyShownNamesAreRecorded(t *testing.T) {
 	m := manual{
 		prose: "Pass `-listen`. Call `Settle` or `raftstore.Open`. " +
 			"`GET /v1/status` has `role`. Graph `distcache_wait`.",
-		code:  "c, err := client.Dial(address)\nc.Get(ctx, id)",
+		code: "c, err := client.Dial(address)\nc.Get(ctx, id)",
 	}
 	names := []string{"dc_server -listen VALUE", "dc_server setting listen VALUE", "route GET /v1/status",
 		"dc_admin status -json: field members.role", `dc_server metric distcache_wait_bucket{le=""}`,
