@@ -1,4 +1,4 @@
-package access
+package accessrules
 
 import (
 	"crypto/ecdsa"
