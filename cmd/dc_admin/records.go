@@ -18,7 +18,7 @@ import (
 func recordsCommand() *command {
 	return &command{
 		name:        "records",
-		operands:    "[get KEY | delete KEY] [-db N] [-prefix P] [-summary]",
+		operands:    "[get KEY | delete KEY | -summary] [-db N]",
 		subcommands: []string{"get", "delete"},
 		summary:     "list, sum up, show or delete Redis and memcached keys",
 		about: `Lists the records (Redis and memcached keys) of one database, with their types and expiry times. At
