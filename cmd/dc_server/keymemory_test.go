@@ -40,6 +40,7 @@ func TestDefaultLimitsOnKeys(t *testing.T) {
 }
 
 func TestCheckStoreFits(t *testing.T) {
+	t.Setenv("GOGC", "") // With GOGC, there is no ballast.
 	const small, large = "-memory-limit 64MiB", "-memory-limit 512MiB"
 	for name, c := range map[string]struct {
 		flags        string

@@ -159,8 +159,8 @@ func adminRoutes(t *testing.T) (routes []string) {
 
 func TestAdminRoutes(t *testing.T) {
 	// Monitors may use these routes, which return no key, value or channel name. All others need an administrator.
-	forMonitors := strings.Fields("/ /page.css /page.js /healthz /readyz /metrics /v1/figures /v1/status /v1/members " +
-		"/v1/overview /v1/history /v1/tickets /v1/limits")
+	forMonitors := strings.Fields("/ /page.css /page.js /alive.svg /healthz /readyz /metrics /v1/figures " +
+		"/v1/status /v1/members /v1/overview /v1/history /v1/tickets /v1/limits")
 	n := startRealNode(t)
 	n.mustRun("access allow blog -db 3")
 	n.connect(n.redis, "shop", "SELECT 1", "SET "+secret+" "+secret, "PUBLISH "+secret+" "+secret, "SUBSCRIBE "+secret)

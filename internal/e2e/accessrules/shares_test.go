@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
@@ -93,12 +94,17 @@ func TestMemoryIsSharedByName(t *testing.T) {
 			s, memory := newSmallSite(t, serve.Limits{})
 			for i, full := 0, false; !full; {
 				blog := s.direct("blog").connect("SELECT 3")
+				synctest.Wait()
+				held := memory.Used()
 				for _, command := range c.hold {
 					for repeat := 1 + 99*strings.Count(command, "%d"); repeat > 0 && !full; repeat-- {
 						i++
 						full = failed(blog.do(strings.Replace(command, "%d", fmt.Sprint(i), 1)))
 					}
 				}
+				// A refused command in a transaction gets QUEUED too, but holds no memory.
+				synctest.Wait()
+				full = full || memory.Used() <= held
 			}
 			shop := s.direct("shop").connect()
 			shop.send(c.need...)
