@@ -39,7 +39,7 @@ type oldSetup struct {
 // fullLimit is the number of records at which a full cluster evicts.
 const fullLimit = 150
 
-// start starts three nodes with the older programs. Unless the cluster is to be full, it stores every kind of data.
+// start starts three nodes with the older programs. Unless isFull is set, it stores every kind of data.
 func (o oldSetup) start(t *testing.T) *oldCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)

@@ -50,7 +50,7 @@ func (c *oldCluster) checkFails(status int, text, program string, args ...string
 }
 
 // refuseRollingUpgrade begins a rolling upgrade of a cluster below oldestLevel, and tries to add new nodes to it.
-// Nothing may change, so that the older version can go on.
+// Nothing may change, so that the older version can continue.
 func refuseRollingUpgrade(t *testing.T, setup oldSetup) {
 	c := setup.startTooOld(t)
 	for _, s := range c.servers[:2] {
