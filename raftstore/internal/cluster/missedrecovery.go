@@ -4,13 +4,9 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/distcache/distcache/internal/base/shellword"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
-	"github.com/distcache/distcache/raftstore/internal/replica"
 )
 
 // Nodes that were down during a recovery
@@ -26,17 +22,6 @@ import (
 //
 // The check compares the wall clocks of the recovered node and of an old leader. It does not use this node's current
 // clock, which may be wrong after a power cut.
-
-// lastAppendTime returns when the leader appended the last entry of r's Raft log. If the log has no entry, it returns
-// the timestamp of the last applied entry.
-func lastAppendTime(r *replica.Replica) time.Time {
-	var e raft.Log
-	if last, err := r.Log.LastIndex(); err == nil && r.Log.GetLog(last, &e) == nil && !e.AppendedAt.IsZero() {
-		return e.AppendedAt
-	}
-	stamp, _ := r.State.Clock()
-	return time.UnixMilli(int64(stamp))
-}
 
 // StopIfRecoveredWithout applies rule 1, and reports whether it has called OnRemoved. Call it once, when the node
 // answers other nodes but no clients yet. It waits up to Timing.Hello for members that are silent.
@@ -66,7 +51,7 @@ func (m *Member) findMissedRecovery() *probe.Hello {
 		}
 		wg.Go(func() {
 			by := m.Others.Replacement(ctx, other.Member)
-			if replaced(all, by) && by.RecoveredAt.After(m.appendedBeforeStart) {
+			if replaced(all, by) && by.RecoveredAt.After(m.LastAppendAtOpen) {
 				found <- by
 				cancel()
 			}
