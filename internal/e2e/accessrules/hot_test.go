@@ -58,7 +58,10 @@ func (s *site) aFollower() *testcluster.Node {
 func TestHotCountsEachRequestOnce(t *testing.T) {
 	eachRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 3)
-		for _, entry := range []*testcluster.Node{s.Leader(), s.aFollower()} {
+		for _, n := range s.Running() {
+			s.direct("root", n) // Like real nodes, all must be able to execute forwarded commands when they lead.
+		}
+		for _, entry := range []*testcluster.Node{s.aFollower(), s.Leader()} {
 			e := via(s, "shop", entry)
 			// A proxy sends a request again if the leader does not know its script, so run the script once before.
 			const eval = "EVAL return~redis.call('INCR',KEYS[1]) 1 script"
