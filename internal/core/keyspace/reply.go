@@ -52,3 +52,16 @@ func parseReply(reply []byte, commands []*Txn, version uint64) (n int, renewals 
 	}
 	return len(results), renewals, r.Done() && len(results) > 0
 }
+
+// FinishedCommands returns the commands of q that the leader has executed or denied, according to its encoded response.
+func FinishedCommands(q *forward.Request, response []byte) [][]byte {
+	p, ok := forward.ParseResponse(response, q)
+	switch {
+	case !ok:
+		return nil
+	case p.Outcome == forward.Denied:
+		return q.Commands
+	}
+	results := forward.NewReader(p.Reply).List(len(q.Commands))
+	return q.Commands[:len(results)]
+}

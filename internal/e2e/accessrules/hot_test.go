@@ -54,18 +54,18 @@ func (s *site) aFollower() *testcluster.Node {
 	return nodes[slices.IndexFunc(nodes, func(n *testcluster.Node) bool { return n != s.Leader() })]
 }
 
-// TestHotCountsEachRequestOnce sends commands to the leader and to a follower. It leaves out proxies, whose forwarded
-// commands may be counted twice; see docs/reference/known-limits.md.
+// TestHotCountsEachRequestOnce sends commands by each route through the cluster.
 func TestHotCountsEachRequestOnce(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
+	eachRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 3)
 		for _, n := range s.Running() {
 			s.direct("root", n) // Like real nodes, all must be able to execute forwarded commands when they lead.
 		}
 		for _, entry := range []*testcluster.Node{s.aFollower(), s.Leader()} {
-			e := s.direct("shop", entry)
+			e := via(s, "shop", entry)
+			// The leader does not know the script at first, so a proxy sends that request twice.
 			const eval = "EVAL return~redis.call('INCR',KEYS[1]) 1 script"
-			redis, memcached := e.connect("HSET h f v", eval), e.dial(e.memcached)
+			redis, memcached := e.connect("HSET h f v"), e.dial(e.memcached)
 			replies := bufio.NewReader(memcached)
 			r := s.hotDuring(s.aFollower(), func() {
 				redis.must("SET a 1", "GET a", "GET a", "HGETALL h", "SELECT 1", "MGET a b", "SET c 1",
