@@ -55,7 +55,8 @@ func TestSnapshotWithBothLayouts(t *testing.T) {
 	for _, archive := range []string{"three-plain", "three-sealed"} {
 		testutil.RunBubble(t, archive, func(t *testing.T) {
 			c := startInOldLayout(t, archive, func(*raftstore.Config) {})
-			away := c.Followers()[0]
+			// Only n2 has the WAL backend. As the leader, it could still send the trimmed entries of its last segment.
+			away := c.Nodes["n2"]
 			away.Stop()
 			behind := c.Leader().Status().LastIndex
 			putMixed(t, c.Leader(), 0, 60)
