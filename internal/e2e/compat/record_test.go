@@ -20,7 +20,7 @@ import (
 )
 
 // TestRecord generates the compatibility test data for the release at commit $DISTCACHE_RECORD. It saves the files that
-// the release's programs write, and the names and the Go API that its manual shows.
+// the release's programs write, and the names that its manual shows.
 //
 // Cached sessions expire within a week, which would soon make the saved files useless. So the programs are patched to
 // run with their clocks in the year 2100. A node's clock for expiry never goes backward, so it stays at 2100 when a
@@ -28,19 +28,15 @@ import (
 func TestRecord(t *testing.T) {
 	commit := os.Getenv("DISTCACHE_RECORD")
 	if commit == "" {
-		t.Skip("make record COMMIT=… records the files, names and API of a release")
+		t.Skip("make record COMMIT=… records the files and names of a release")
 	}
 	source := sourceOf(t, commit)
 	to, err := filepath.Abs(filepath.Join("testdata", commit))
 	testutil.OK(t, err)
 	testutil.OK(t, os.MkdirAll(to, 0o755))
-	lines := func(file string, list []string) {
-		testutil.OK(t, os.WriteFile(filepath.Join(to, file), []byte(strings.Join(list, "\n")+"\n"), 0o644))
-	}
-	m := readManual(t, source)
+	names := readManual(t, source).shownNames(namesOf(t, build(t, source, commit), source))
 	removeRecordedNames(t)
-	lines(apiFile, m.shownAPI(apiOf(t, source)))
-	lines(namesFile, m.shownNames(namesOf(t, build(t, source, commit), source)))
+	testutil.OK(t, os.WriteFile(filepath.Join(to, namesFile), []byte(strings.Join(names, "\n")+"\n"), 0o644))
 	setClocks(t, source)
 	r := recorder{t, build(t, source, commit), to}
 	for _, seal := range []string{"plain", "sealed"} {
@@ -52,14 +48,12 @@ func TestRecord(t *testing.T) {
 	r.recordCertificates()
 }
 
-// removeRecordedNames deletes the names and the Go API of the earlier releases. Their data stay.
+// removeRecordedNames deletes the names of the earlier releases. Their data stay.
 func removeRecordedNames(t *testing.T) {
-	for _, file := range []string{apiFile, namesFile} {
-		paths, err := filepath.Glob(filepath.Join("testdata", "*", file))
-		testutil.OK(t, err)
-		for _, path := range paths {
-			testutil.OK(t, os.Remove(path))
-		}
+	paths, err := filepath.Glob(filepath.Join("testdata", "*", namesFile))
+	testutil.OK(t, err)
+	for _, path := range paths {
+		testutil.OK(t, os.Remove(path))
 	}
 }
 
