@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/distcache/distcache/internal/base/shellword"
+	"al.essio.dev/pkg/shellescape"
+
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 
@@ -67,5 +68,5 @@ func (m *Member) findMissedRecovery() *probe.Hello {
 func describeRecovery(by *probe.Hello, dir string) string {
 	return fmt.Sprintf("the cluster was recovered from the data of %s and continues without this node (if that "+
 		"recovery was a mistake, keep this node's data instead: stop all nodes, run dc_admin recover -data %s, start "+
-		"this node, and then start the others empty)", by.Name(), shellword.Quote(dir))
+		"this node, and then start the others empty)", by.Name(), shellescape.Quote(dir))
 }
