@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -82,7 +83,7 @@ func TestBenchAgainstPeers(t *testing.T) {
 			t.Run(name+"/"+mode, func(t *testing.T) {
 				t.Parallel()
 				cfg := benchConfig(t, "add=1", tt.peer.listen(t))
-				cfg.Persistent, cfg.Pipeline, cfg.DataMax = persistent, 1, wire.MaxAddData
+				cfg.Persistent, cfg.Pipeline, cfg.DataMax = persistent, 1, codec.MaxAddData
 				r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 || r.Errors[tt.error] > 0 })
 				if tt.error == "" && (r.Total.Good == 0 || len(r.Errors) > 0) {
 					t.Errorf("unexpected result: %d successful responses, errors %v", r.Total.Good, r.Errors)

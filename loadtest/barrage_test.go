@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -47,7 +48,7 @@ func TestBarrageOnCorrectStore(t *testing.T) {
 		if r.Ops != cfg.Ops {
 			t.Errorf("%d operations, want %d", r.Ops, cfg.Ops)
 		}
-		for op := range wire.Op(wire.UserOps) {
+		for op := range wire.Op(codec.UserOps) {
 			if r.Yes[op] == 0 || r.No[op] == 0 {
 				t.Errorf("%s had %d positive and %d negative responses, want both", op, r.Yes[op], r.No[op])
 			}
@@ -158,7 +159,7 @@ func TestBarrageOverTheWire(t *testing.T) {
 	for name, open := range openers {
 		t.Run(name, func(t *testing.T) {
 			cfg := barrageConfig(nil)
-			cfg.Open, cfg.Ops, cfg.Workers, cfg.DataMax = open([]wire.Address{address}), 1000, 2, wire.MaxAddData
+			cfg.Open, cfg.Ops, cfg.Workers, cfg.DataMax = open([]wire.Address{address}), 1000, 2, codec.MaxAddData
 			if r, err := RunBarrage(t.Context(), cfg); err != nil || r.Ops != 1000 {
 				t.Errorf("got %d operations and error %v, want 1000 and no error", r.Ops, err)
 			}
@@ -220,7 +221,7 @@ func TestBarrageConfig(t *testing.T) {
 		"no sessions":  func(c *BarrageConfig) { c.Sessions = 0 },
 		"no data":      func(c *BarrageConfig) { c.DataMin = 0 },
 		"sizes":        func(c *BarrageConfig) { c.DataMin, c.DataMax = 10, 9 },
-		"too large":    func(c *BarrageConfig) { c.DataMax = wire.MaxAddData + 1 },
+		"too large":    func(c *BarrageConfig) { c.DataMax = codec.MaxAddData + 1 },
 		"long timeout": func(c *BarrageConfig) { c.Timeout = wire.MaxTimeout },
 		"negative":     func(c *BarrageConfig) { c.TimeoutVar = -1 },
 	} {

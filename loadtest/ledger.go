@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -122,7 +123,7 @@ func NewLedger(cfg LedgerConfig) (*Ledger, error) {
 	if cfg.Timeout < time.Millisecond || cfg.Timeout > wire.MaxTimeout || cfg.Writers < 1 {
 		return nil, fmt.Errorf("invalid number of writers (%d) or session timeout (%v)", cfg.Writers, cfg.Timeout)
 	}
-	c, err := newCorpus(cfg.DataMin, cfg.DataMax, wire.MaxAddData)
+	c, err := newCorpus(cfg.DataMin, cfg.DataMax, codec.MaxAddData)
 	if err != nil {
 		return nil, err
 	}

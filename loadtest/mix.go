@@ -6,12 +6,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
 // A Mix holds the relative weight of each operation in a benchmark, indexed by [wire.Op.Index].
-type Mix [wire.ClientOps]int
+type Mix [codec.ClientOps]int
 
 // maxWeight limits each weight in a Mix, so that the sum of the weights cannot overflow.
 const maxWeight = 1_000_000
@@ -21,15 +22,15 @@ func ParseMix(s string) (Mix, error) {
 	var m Mix
 	for part := range strings.SplitSeq(s, ",") {
 		name, weight, found := strings.Cut(strings.TrimSpace(part), "=")
-		op, known := wire.OpNamed(name)
+		op, known := codec.OpNamed(name)
 		n, err := strconv.Atoi(weight)
 		switch {
-		case !known || op == wire.OpClear:
+		case !known || op == codec.OpClear:
 			return m, fmt.Errorf("unknown operation %q: use add, get, remove, have, load, store or erase", name)
 		case !found || err != nil || n < 0 || n > maxWeight:
 			return m, fmt.Errorf("%q: a weight must be an integer from 0 to %d, as in %s=10", part, maxWeight, name)
 		}
-		m[op.Index()] = n
+		m[codec.OpIndex(op)] = n
 	}
 	return m, m.check()
 }
@@ -62,7 +63,7 @@ func (m Mix) state() bool { return m[store.Load]+m[store.Put]+m[store.Erase] > 0
 // MaxData returns the largest data size, in bytes, that every operation in the mix supports.
 func (m Mix) MaxData() int {
 	if m.reads() || m[wire.OpAdd] > 0 {
-		return wire.MaxAddData
+		return codec.MaxAddData
 	}
 	return wire.MaxValue
 }
@@ -72,7 +73,7 @@ func (m Mix) pick(r uint64) wire.Op {
 	n := int(r % uint64(m.total()))
 	for op, weight := range m {
 		if n < weight {
-			return wire.OpAt(op)
+			return codec.OpAt(op)
 		}
 		n -= weight
 	}
@@ -84,7 +85,7 @@ func (m Mix) String() string {
 	var parts []string
 	for op, n := range m {
 		if n > 0 {
-			parts = append(parts, strings.ToLower(wire.OpAt(op).String())+"="+strconv.Itoa(n))
+			parts = append(parts, strings.ToLower(codec.OpAt(op).String())+"="+strconv.Itoa(n))
 		}
 	}
 	return strings.Join(parts, ",")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -30,10 +31,10 @@ const Interval = 100 * time.Millisecond
 // lock contention.
 type recorder struct {
 	mu      sync.Mutex
-	latency [wire.ClientOps]*hdrhistogram.Histogram // latency holds the latencies of successful responses.
-	missed  [wire.ClientOps]uint64                  // missed counts "not found" responses.
+	latency [codec.ClientOps]*hdrhistogram.Histogram // latency holds the latencies of successful responses.
+	missed  [codec.ClientOps]uint64                  // missed counts "not found" responses.
 	errors  map[string]uint64
-	failed  [wire.ClientOps]uint64
+	failed  [codec.ClientOps]uint64
 	// interval holds the latencies recorded since the last sample of the time series.
 	interval       *hdrhistogram.Histogram
 	intervalErrors uint64
@@ -50,10 +51,10 @@ func newRecorder() *recorder {
 func (r *recorder) good(op wire.Op, took time.Duration, missed bool) {
 	ns := min(max(int64(took), minLatency), maxLatency)
 	r.mu.Lock()
-	_ = r.latency[op.Index()].RecordValue(ns)
+	_ = r.latency[codec.OpIndex(op)].RecordValue(ns)
 	_ = r.interval.RecordValue(ns)
 	if missed {
-		r.missed[op.Index()]++
+		r.missed[codec.OpIndex(op)]++
 	}
 	r.mu.Unlock()
 }
@@ -61,7 +62,7 @@ func (r *recorder) good(op wire.Op, took time.Duration, missed bool) {
 func (r *recorder) bad(op wire.Op, what string) {
 	r.mu.Lock()
 	r.count(what)
-	r.failed[op.Index()]++
+	r.failed[codec.OpIndex(op)]++
 	r.intervalErrors++
 	r.mu.Unlock()
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/internal/core/codec"
 )
 
 // A Result holds the measurements of a benchmark. A response counts as good if the request succeeded or the session was
@@ -83,8 +83,8 @@ func (r *Result) fill(recorders []*recorder, elapsed time.Duration) {
 	r.Seconds = elapsed.Seconds()
 	r.Errors = make(map[string]uint64)
 	r.Total = OpResult{Op: "all", Histogram: hdrhistogram.New(minLatency, maxLatency, 3)}
-	for op := range wire.ClientOps {
-		o := OpResult{Op: wire.OpAt(op).String(), Histogram: hdrhistogram.New(minLatency, maxLatency, 3)}
+	for op := range codec.ClientOps {
+		o := OpResult{Op: codec.OpAt(op).String(), Histogram: hdrhistogram.New(minLatency, maxLatency, 3)}
 		for _, rec := range recorders {
 			rec.mu.Lock()
 			o.Histogram.Merge(rec.latency[op])

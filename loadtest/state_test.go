@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -38,7 +39,7 @@ func TestStateBarrage(t *testing.T) {
 		for _, op := range []store.Op{store.Load, store.Put, store.Erase} {
 			if r.Yes[op] == 0 || r.No[op] == 0 {
 				t.Errorf("%s had %d positive and %d negative responses, want both",
-					wire.OpAt(int(op)), r.Yes[op], r.No[op])
+					codec.OpAt(int(op)), r.Yes[op], r.No[op])
 			}
 		}
 		if m.Len() > 0 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -59,7 +60,7 @@ func (s *stream) pick() {
 // request returns the request that the latest call of s.pick chose. The result is valid until request is called again.
 func (s *stream) request() *store.Request {
 	c := s.b.corpus
-	s.req = store.Request{Op: store.Op(s.op.Index()), ID: c.id(s.id[:0], s.session), Data: c.data(s.session),
+	s.req = store.Request{Op: store.Op(codec.OpIndex(s.op)), ID: c.id(s.id[:0], s.session), Data: c.data(s.session),
 		// Use a timeout of at least 1 ms, because a zero timeout means that the entry never expires.
 		Timeout: max(s.b.Timeout, time.Millisecond)}
 	return &s.req
@@ -105,7 +106,7 @@ var errWrongData = errors.New("wrong data")
 
 // check returns errWrongData if r is a successful read with unexpected data, and r.Err otherwise.
 func (s *stream) check(r *store.Result) error {
-	reads := s.op == wire.OpGet || s.op == wire.OpLoad
+	reads := s.op == wire.OpGet || s.op == codec.OpLoad
 	if reads && r.Err == nil && !bytes.Equal(r.Data, s.b.corpus.data(s.session)) {
 		return errWrongData
 	}

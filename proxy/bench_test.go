@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -32,7 +33,7 @@ func exchange(nc net.Conn, request, buf []byte) error {
 	if _, err := nc.Write(request); err != nil {
 		return err
 	}
-	for want := wire.Size(benchData); want > 0; {
+	for want := framing.Size(benchData); want > 0; {
 		n, err := nc.Read(buf[:want])
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 )
@@ -28,7 +29,7 @@ func emptied(id clusterid.ID) clusterid.Info {
 
 // report makes the server report the cluster c from now on, on its open connections too.
 func (f *fakeServer) report(c clusterid.Info) {
-	f.guide.Store(&wire.Guide{Self: uint64(f.name[0])})
+	f.guide.Store(&codec.Guide{Self: uint64(f.name[0])})
 	f.cluster.Store(&c)
 }
 

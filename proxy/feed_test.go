@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
@@ -116,7 +117,7 @@ func TestNoGapAtEndOfOutage(t *testing.T) {
 
 // TestIdleWatchIsNoFailure checks that a waiting WATCH neither times out nor causes a failover, whatever the timeout.
 func TestIdleWatchIsNoFailure(t *testing.T) {
-	for _, timeout := range []time.Duration{wire.MaxWatchWait / 4, proxy.DefaultTimeout} {
+	for _, timeout := range []time.Duration{codec.MaxWatchWait / 4, proxy.DefaultTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			p, replicas := startReplicas(t, timeout)
 			start := storetest.Now(t, p)

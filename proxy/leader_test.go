@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -13,7 +14,7 @@ import (
 // elect makes each of the given fake servers report leader as the cluster's leader.
 func elect(leader *fakeServer, servers ...*fakeServer) {
 	for _, f := range servers {
-		g := wire.Guide{Self: uint64(f.name[0])}
+		g := codec.Guide{Self: uint64(f.name[0])}
 		if f != leader {
 			g.Better = uint64(leader.name[0])
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -15,7 +16,7 @@ import (
 // closeAfterWrites makes the fake server f apply each write and then close the connection without responding.
 func (w *testEnv) closeAfterWrites(f *fakeServer) {
 	f.set(func(op wire.Op, _ []byte) action {
-		if op.Writes() {
+		if codec.IsWrite(op) {
 			return executeThenClose
 		}
 		return serve
@@ -56,7 +57,7 @@ func TestClientSessionExpiresDuringRetry(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.closeAfterWrites(w.servers[0])
 		w.servers[1].set(func(op wire.Op, _ []byte) action {
-			if op.Writes() {
+			if codec.IsWrite(op) {
 				w.dedup.forget()
 			}
 			return serve
@@ -105,7 +106,7 @@ var writes = map[string]func(context.Context, *testEnv) error{
 // setWriteAction makes the fake server f handle all writes with the action v, and serve all other requests normally.
 func setWriteAction(f *fakeServer, v action) {
 	f.set(func(op wire.Op, _ []byte) action {
-		if op.Writes() {
+		if codec.IsWrite(op) {
 			return v
 		}
 		return serve
@@ -145,11 +146,11 @@ func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	for _, test := range []struct {
 		op     wire.Op
 		status wire.Status
-	}{{wire.OpAdd, wire.MatchingSession}, {wire.OpRemove, wire.NotOK}, {wire.OpChange, wire.OtherVersion}} {
+	}{{wire.OpAdd, wire.MatchingSession}, {wire.OpRemove, wire.NotOK}, {codec.OpChange, wire.OtherVersion}} {
 		withProxy(t, 2, func(t *testing.T, w *testEnv) {
 			setWriteAction(w.servers[0], closeConn)
 			setWriteAction(w.servers[1], reject(test.status))
-			if test.op != wire.OpChange {
+			if test.op != codec.OpChange {
 				w.want(test.status, test.op, "x")
 			} else if err := writes["CHANGE"](t.Context(), w); err != test.status {
 				t.Errorf("CHANGE: %v", err)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -27,7 +28,7 @@ func TestOperations(t *testing.T) {
 		if err := w.Add(t.Context(), []byte("x"), nil, time.Hour); err != wire.DataRange {
 			t.Errorf("ADD of empty data = %v, want DataRange", err)
 		}
-		err := w.Add(t.Context(), make([]byte, 64), make([]byte, wire.MaxAddData), time.Hour)
+		err := w.Add(t.Context(), make([]byte, 64), make([]byte, codec.MaxAddData), time.Hour)
 		if err != wire.DataRange {
 			t.Errorf("oversized ADD = %v, want DataRange", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -21,7 +22,7 @@ import (
 func (w *testEnv) eraseRecord() (names string) {
 	for _, f := range w.servers {
 		f.set(func(op wire.Op, _ []byte) action {
-			if op == wire.OpErase {
+			if op == codec.OpErase {
 				return reject(wire.NotOK)
 			}
 			return serve

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/witness"
-	"github.com/distcache/distcache/wire"
 )
 
 // TestDistantProxyHasNoWitness checks that a proxy does not risk a long round trip to save a short quorum check.
@@ -13,10 +13,10 @@ func TestDistantProxyHasNoWitness(t *testing.T) {
 	const quorumCheck = 500 * time.Microsecond
 	for roundTrip, want := range map[time.Duration]bool{quorumCheck: true, 40 * time.Millisecond: false} {
 		leader, follower := new(link), new(link)
-		leader.leaderHint.Store(&wire.Guide{Self: 1})
+		leader.leaderHint.Store(&codec.Guide{Self: 1})
 		leader.hints.quorumCheck.add(quorumCheck)
 		leader.hints.roundTrip.add(roundTrip)
-		follower.leaderHint.Store(&wire.Guide{Self: 2, Better: 1})
+		follower.leaderHint.Store(&codec.Guide{Self: 2, Better: 1})
 		follower.hints.proof = witness.Proof{Term: 2, Follower: 2}
 		follower.hints.roundTrip.add(roundTrip)
 		p := &Proxy{timing: timingFor(DefaultTimeout), upstreams: []*upstream{{state: Ready, link: follower}}}

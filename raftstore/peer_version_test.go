@@ -6,6 +6,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/wire"
@@ -24,7 +25,7 @@ func testUnknownPeerRequest(t *testing.T) {
 	rules.Later = true
 	conn := client.NewConn(ours, client.ConnConfig{Rules: rules})
 	defer conn.Close()
-	answer, err := conn.Do(t.Context(), wire.ClassPeer.Op(0xff), []byte("?"))
+	answer, err := conn.Do(t.Context(), codec.ClassPeer.Op(0xff), []byte("?"))
 	if err != nil || len(answer) < 2 || answer[0] != peerrpc.CodeUnknown {
 		t.Errorf("answered %q, %v", answer, err)
 	}

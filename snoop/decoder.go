@@ -3,6 +3,8 @@ package snoop
 import (
 	"fmt"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 )
@@ -36,9 +38,9 @@ type decoder struct {
 	fault  *fault // fault is the first protocol violation, or nil.
 	offset int64  // offset is the stream position of the next input byte.
 
-	header [wire.HeaderSize]byte // header buffers the header of the current frame.
-	have   int                   // have is how many bytes of the current frame header have arrived.
-	left   int                   // left is the number of data bytes still missing from the current frame.
+	header [framing.HeaderSize]byte // header buffers the header of the current frame.
+	have   int                      // have is how many bytes of the current frame header have arrived.
+	left   int                      // left is the number of data bytes still missing from the current frame.
 	// before points to the header of the previous frame of the message being decoded. It is nil while the first frame
 	// is being decoded.
 	before *wire.Header
@@ -53,9 +55,9 @@ func newDecoder(rules wire.Rules, keep int) *decoder {
 // returns an error, feed records that error as a protocol violation and stops decoding.
 func (d *decoder) feed(p []byte, found func(*message) error) {
 	for len(p) > 0 && d.fault == nil {
-		if d.have < wire.HeaderSize {
+		if d.have < framing.HeaderSize {
 			p = p[d.takeHeader(p):]
-			if d.have < wire.HeaderSize || d.fault != nil {
+			if d.have < framing.HeaderSize || d.fault != nil {
 				break
 			}
 		}
@@ -74,7 +76,7 @@ func (d *decoder) feed(p []byte, found func(*message) error) {
 // end signals the end of the stream. An incomplete message is recorded as a protocol violation.
 func (d *decoder) end() {
 	if d.fault == nil && d.offset > d.msg.start {
-		d.fail(d.offset, wire.ErrTruncated)
+		d.fail(d.offset, framing.ErrTruncated)
 	}
 }
 
@@ -106,7 +108,7 @@ func (d *decoder) takeHeader(p []byte) int {
 	}
 	d.offset += int64(n)
 	d.have += n
-	if rule == nil && d.have == wire.HeaderSize {
+	if rule == nil && d.have == framing.HeaderSize {
 		d.msg.Header = wire.ParseHeader(d.header[:])
 		d.left = d.msg.Len
 	}
@@ -121,7 +123,7 @@ func (d *decoder) takeData(p []byte) {
 	d.msg.size += len(p)
 	rest := d.msg.retain(p, d.keep)
 	if len(rest) > 0 && d.msg.isExecute() {
-		d.msg.retain(rest, wire.OnceOverhead+forward.MaxRequestBytes)
+		d.msg.retain(rest, codec.OnceOverhead+forward.MaxRequestBytes)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -63,7 +65,7 @@ func atOnce() int     { return 1 << 30 }
 func conversation(response bool) (b []byte, want []message) {
 	sizes := []int{0, 1, 8, 72, 73, 2047, 2048, 2049, 4096, 30000, wire.MaxPayload - 1, wire.MaxPayload, 5}
 	for i, size := range sizes {
-		m := wire.Message{Response: response, UID: uint32(i) << 20, Op: wire.Op(i % wire.UserOps),
+		m := wire.Message{Response: response, UID: uint32(i) << 20, Op: wire.Op(i % codec.UserOps),
 			Payload: bytes.Repeat([]byte{byte(i)}, size)}
 		start := int64(len(b))
 		b = wire.AppendMessage(b, &m)
@@ -112,30 +114,30 @@ func TestDecoderFaults(t *testing.T) {
 		good = "00110000 00 00000002 00 01 01 0002 3031" // a valid message of 16 bytes
 		part = "00110000 00 00000007 00 00 00 0800"
 	)
-	whole := part + strings.Repeat("aa", wire.MaxFrameData)
+	whole := part + strings.Repeat("aa", framing.MaxFrameData)
 	tests := []struct {
 		name, hex string
 		at        int64
 		rule      error
 		lost      int64
 	}{
-		{"another protocol", "47455420", 0, wire.ErrVersion, 4},
-		{"second byte of version", "0012", 1, wire.ErrVersion, 2},
-		{"after a message", good + "ff00", 16, wire.ErrVersion, 2},
-		{"response as request", "00110000 01 0000", 4, wire.ErrDirection, 7},
-		{"class", "00110000 00 00000001 01", 9, wire.ErrClass, 10},
-		{"operation", good + "00110000 00 00000001 00 04 01", 26, wire.ErrOperation, 12},
-		{"complete", "00110000 00 00000001 00 00 02", 11, wire.ErrComplete, 12},
-		{"length", "00110000 00 00000001 00 00 01 09", 12, wire.ErrFrameLen, 13},
-		{"length by one", "00110000 00 00000001 00 00 01 0801", 13, wire.ErrFrameLen, 14},
-		{"short", "00110000 00 00000001 00 00 00 07ff", 12, wire.ErrShort, 14},
-		{"another uid", whole + "00110000 00 00000008", 2062 + 8, wire.ErrMixed, 2062 + 9},
-		{"another operation", whole + "00110000 00 00000007 00 01", 2062 + 10, wire.ErrMixed, 2062 + 11},
+		{"another protocol", "47455420", 0, framing.ErrVersion, 4},
+		{"second byte of version", "0012", 1, framing.ErrVersion, 2},
+		{"after a message", good + "ff00", 16, framing.ErrVersion, 2},
+		{"response as request", "00110000 01 0000", 4, framing.ErrDirection, 7},
+		{"class", "00110000 00 00000001 01", 9, framing.ErrClass, 10},
+		{"operation", good + "00110000 00 00000001 00 04 01", 26, framing.ErrOperation, 12},
+		{"complete", "00110000 00 00000001 00 00 02", 11, framing.ErrComplete, 12},
+		{"length", "00110000 00 00000001 00 00 01 09", 12, framing.ErrFrameLen, 13},
+		{"length by one", "00110000 00 00000001 00 00 01 0801", 13, framing.ErrFrameLen, 14},
+		{"short", "00110000 00 00000001 00 00 00 07ff", 12, framing.ErrShort, 14},
+		{"another uid", whole + "00110000 00 00000008", 2062 + 8, framing.ErrMixed, 2062 + 9},
+		{"another operation", whole + "00110000 00 00000007 00 01", 2062 + 10, framing.ErrMixed, 2062 + 11},
 		{"too long, last", strings.Repeat(whole, 15) + "00110000 00 00000007 00 00 00", 15*2062 + 11,
-			wire.ErrTooLong, 15*2062 + 12},
-		{"cut in the header", good + "0011", 18, wire.ErrTruncated, 2},
-		{"cut in the data", "00110000 00 00000002 00 01 01 0002 30", 15, wire.ErrTruncated, 15},
-		{"cut between frames", whole, 2062, wire.ErrTruncated, 2062},
+			framing.ErrTooLong, 15*2062 + 12},
+		{"cut in the header", good + "0011", 18, framing.ErrTruncated, 2},
+		{"cut in the data", "00110000 00 00000002 00 01 01 0002 30", 15, framing.ErrTruncated, 15},
+		{"cut between frames", whole, 2062, framing.ErrTruncated, 2062},
 	}
 	for _, test := range tests {
 		for name, next := range map[string]func() int{"at once": atOnce, "byte by byte": byteByByte} {

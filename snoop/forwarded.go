@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
-	"github.com/distcache/distcache/wire"
 	_ "github.com/distcache/distcache/wire/resp" // This import sets forward.Describe.
 )
 
@@ -48,10 +48,10 @@ func (c *shownCommand) text() string {
 
 // isExecute reports whether m, whose payload may be incomplete, is a ONCE request that wraps an EXECUTE.
 func (m *message) isExecute() bool {
-	if m.Op != wire.OpOnce {
+	if m.Op != codec.OpOnce {
 		return false
 	}
-	_, op, _, err := wire.ParseOnce(m.payload)
+	_, op, _, err := codec.ParseOnce(m.payload)
 	return err == nil && op == forward.OpExecute
 }
 

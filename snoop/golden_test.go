@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -97,7 +98,7 @@ func TestGolden(t *testing.T) {
 		{"quiet", "conversation", Config{Format: Text, Quiet: true}},
 		{"state", "state", Config{Format: Text, Stats: true}},
 		{"state-json", "state", Config{Format: JSON}},
-		{"state-data", "state", Config{Format: Text, Data: true, Ops: []wire.Op{wire.OpLoad, wire.OpErase}}},
+		{"state-data", "state", Config{Format: Text, Data: true, Ops: []wire.Op{codec.OpLoad, codec.OpErase}}},
 		{"proxy", "proxy", Config{Format: Text}},
 		{"proxy-id", "proxy", Config{Format: JSON, IDPrefix: bytes.Repeat([]byte("k"), wire.MaxWideKey)}},
 		{"watch", "watch", Config{Format: Text, Stats: true}},

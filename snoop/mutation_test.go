@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -92,11 +93,11 @@ func sampleExchanges(t *testing.T) []exchange {
 func executeExchange(commands ...[]byte) exchange {
 	request := forward.Request{Commands: commands}
 	copy(request.Key[:], "secret reply key")
-	once := wire.AppendOnce(nil, wire.Identity{Client: 7, Number: 1, Lowest: 1}, forward.OpExecute)
+	once := codec.AppendOnce(nil, wire.Identity{Client: 7, Number: 1, Lowest: 1}, forward.OpExecute)
 	response := append([]byte{byte(wire.OK)}, forward.Response{Outcome: forward.Declined}.Encode()...)
 	return exchange{
-		toServer: {UID: 1, Op: wire.OpOnce, Payload: append(once, request.Encode()...)},
-		toClient: {Response: true, UID: 1, Op: wire.OpOnce, Payload: response},
+		toServer: {UID: 1, Op: codec.OpOnce, Payload: append(once, request.Encode()...)},
+		toClient: {Response: true, UID: 1, Op: codec.OpOnce, Payload: response},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/snoop"
 	"github.com/distcache/distcache/wire"
@@ -64,7 +65,7 @@ func TestConfigMistakes(t *testing.T) {
 		"no output":  {Dial: dial},
 		"format":     {Dial: dial, Output: io.Discard, Format: "xml"},
 		"long id":    {Dial: dial, Output: io.Discard, IDPrefix: make([]byte, wire.MaxKey+1)},
-		"operation":  {Dial: dial, Output: io.Discard, Ops: []wire.Op{wire.UserOps, 0x200}},
+		"operation":  {Dial: dial, Output: io.Discard, Ops: []wire.Op{codec.UserOps, 0x200}},
 		"under zero": {Dial: dial, Output: io.Discard, MaxQueue: -1},
 	} {
 		if _, err := snoop.New(cfg); err == nil {

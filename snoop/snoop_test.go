@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/snoop"
@@ -167,7 +168,7 @@ func TestGarbage(t *testing.T) {
 			}
 			events := s.wait("close", 1)
 			for _, e := range only(events, "malformed") {
-				if e.Offset != 0 || e.Rule != wire.ErrVersion.Error() {
+				if e.Offset != 0 || e.Rule != framing.ErrVersion.Error() {
 					t.Errorf("unexpected output: %+v", e)
 				}
 			}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/internal/core/codec"
 )
 
 // These constants set the range of the latency histograms, in microseconds, and their precision in significant digits.
@@ -163,7 +163,7 @@ func (c *counts) all() *opCounts {
 	sum := new(opCounts)
 	for op := range c.ops {
 		one := c.ops[op]
-		if opAt(op) == wire.OpWatch {
+		if opAt(op) == codec.OpWatch {
 			one.latencies, one.slowest = nil, 0
 		}
 		sum.add(&one)

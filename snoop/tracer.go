@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -27,7 +29,7 @@ type connTracer struct {
 // payloadPrefixBytes is how many bytes the decoder keeps from the start of each payload. It is enough for the fixed
 // fields, the longest key and the keyspace notifications, which precede the value. If Config.Data is set, the decoder
 // keeps whole payloads instead.
-const payloadPrefixBytes = maxFixedBytes + wire.MaxWideKey + wire.MaxNotifications
+const payloadPrefixBytes = maxFixedBytes + wire.MaxWideKey + codec.MaxNotifications
 
 // maxFixedBytes exceeds the size of the fixed fields before the first value of any message, including a wrapper's.
 const maxFixedBytes = 128
@@ -35,7 +37,7 @@ const maxFixedBytes = 128
 func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *connTracer {
 	keep := payloadPrefixBytes
 	if cfg.Data {
-		keep = wire.MaxLaterPayload
+		keep = framing.MaxLaterPayload
 	}
 	requests, answers := wire.Requests.WithState(), wire.Responses.WithState()
 	return &connTracer{

@@ -144,28 +144,3 @@ func matches[K string | []byte](f *Filter, kind Kinds, db uint8, key K) bool {
 		return len(key) >= n && string(key[:n]) == f.Prefix
 	}
 }
-
-// KindsOf returns all kinds that any of the filters selects.
-func KindsOf(filters []Filter) (k Kinds) {
-	for i := range filters {
-		k |= filters[i].Kinds
-	}
-	return k
-}
-
-// CheckFilters validates the filters of one WATCH request. It returns DataRange if there are more than [MaxFilters],
-// IDRange for an invalid database or a prefix of more than [MaxWideKey] bytes, and UnknownRequest for an unknown kind.
-func CheckFilters(filters []Filter) error {
-	if len(filters) > MaxFilters {
-		return DataRange
-	}
-	for _, f := range filters {
-		if f.DB >= Databases && f.DB != AnyDB || len(f.Prefix) > MaxWideKey {
-			return IDRange
-		}
-	}
-	if KindsOf(filters)&^(AllKinds|Notified) != 0 {
-		return UnknownRequest
-	}
-	return nil
-}

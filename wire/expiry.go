@@ -17,12 +17,6 @@ const (
 	maxExpiryAdvance = 5000
 )
 
-// exactExpiryBit is set in the timeout field of an encoded Part if the u64 expiry time follows that field.
-const exactExpiryBit = 1 << 63
-
-// fixedExpiryBit is set together with exactExpiryBit for Record.FixedExpiry.
-const fixedExpiryBit = 1 << 62
-
 // HasExactExpiry reports whether a write of r asks for the expiry time r.ExpiresAt.
 func (r *Record) HasExactExpiry() bool { return r.ExactExpiry && r.Timeout > 0 && !r.KeepExpiry }
 

@@ -1,6 +1,10 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/distcache/distcache/internal/base/framing"
+)
 
 // Rules specifies which messages are valid in one direction of a connection.
 type Rules struct {
@@ -18,8 +22,8 @@ type Rules struct {
 // Requests and Responses are the rules of the standard session protocol: Requests for the messages that a server
 // receives, and Responses for the messages that a client receives.
 var (
-	Requests  = Rules{Response: false, Class: ClassUser, Ops: UserOps, MaxPayload: MaxPayload}
-	Responses = Rules{Response: true, Class: ClassUser, Ops: UserOps, MaxPayload: MaxPayload}
+	Requests  = Rules{Response: false, Class: ClassUser, Ops: len(opNames[ClassUser]), MaxPayload: MaxPayload}
+	Responses = Rules{Response: true, Class: ClassUser, Ops: len(opNames[ClassUser]), MaxPayload: MaxPayload}
 )
 
 // Check returns an error if a message with operation op and a payload of the given size in bytes would violate r.
@@ -27,11 +31,11 @@ func (r *Rules) Check(op Op, payload int) error {
 	ops, maxPayload, known := r.bounds(op)
 	switch {
 	case !known:
-		return ErrClass
+		return framing.ErrClass
 	case int(op&0xff) >= ops:
-		return ErrOperation
+		return framing.ErrOperation
 	case payload > maxPayload:
-		return ErrTooLong
+		return framing.ErrTooLong
 	}
 	return nil
 }
@@ -60,11 +64,11 @@ func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 		payload = r.MaxPayload
 		known = true
 	case c == ClassState && r.State:
-		ops = int(opProven&0xff) + 1
-		payload = MaxStatePayload
+		ops = len(opNames[ClassState])
+		payload = framing.MaxStatePayload
 		known = true
-		if op >= OpRead {
-			payload = MaxLaterPayload
+		if op >= opRead {
+			payload = framing.MaxLaterPayload
 		}
 	}
 	if known && r.Later && c != ClassUser {
@@ -79,7 +83,7 @@ func ParseHeader(b []byte) Header {
 		UID:  binary.BigEndian.Uint32(b[5:]),
 		Op:   Op(binary.BigEndian.Uint16(b[9:])),
 		Last: b[11] == 1,
-		Len:  int(binary.BigEndian.Uint16(b[12:HeaderSize])),
+		Len:  int(binary.BigEndian.Uint16(b[12:framing.HeaderSize])),
 	}
 }
 
@@ -94,15 +98,15 @@ func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err err
 		return 0, nil
 	}
 	switch {
-	case b[0] != Version>>8:
-		return 0, ErrVersion
-	case n > 1 && b[1] != Version&0xff:
-		return 1, ErrVersion
+	case b[0] != framing.Version>>8:
+		return 0, framing.ErrVersion
+	case n > 1 && b[1] != framing.Version&0xff:
+		return 1, framing.ErrVersion
 	case n > 4 && b[4] != boolByte(r.Response):
-		return 4, ErrDirection
+		return 4, framing.ErrDirection
 	}
 	if at := uidMismatchOffset(b, prev); at > 0 {
-		return at, ErrMixed
+		return at, framing.ErrMixed
 	}
 	if n <= 9 {
 		return 0, nil
@@ -114,13 +118,13 @@ func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err err
 	ops, maxPayload, known := r.bounds(op)
 	switch {
 	case !known:
-		return 9, ErrClass
+		return 9, framing.ErrClass
 	case prev != nil && Class(b[9]) != prev.Op.Class():
-		return 9, ErrMixed
+		return 9, framing.ErrMixed
 	case n > 10 && int(b[10]) >= ops:
-		return 10, ErrOperation
+		return 10, framing.ErrOperation
 	case n > 10 && prev != nil && b[10] != byte(prev.Op):
-		return 10, ErrMixed
+		return 10, framing.ErrMixed
 	}
 	return checkLength(b, maxPayload-payload)
 }
@@ -150,17 +154,17 @@ func checkLength(b []byte, remaining int) (at int, err error) {
 	complete := b[11] == 1
 	switch {
 	case b[11] > 1:
-		return 11, ErrComplete
-	case !complete && remaining <= MaxFrameData:
-		return 11, ErrTooLong
-	case n > 12 && b[12] > MaxFrameData>>8:
-		return 12, ErrFrameLen
-	case n > 12 && !complete && b[12] != MaxFrameData>>8:
-		return 12, ErrShort
-	case n > 13 && b[12] == MaxFrameData>>8 && b[13] > MaxFrameData&0xff:
-		return 13, ErrFrameLen
+		return 11, framing.ErrComplete
+	case !complete && remaining <= framing.MaxFrameData:
+		return 11, framing.ErrTooLong
+	case n > 12 && b[12] > framing.MaxFrameData>>8:
+		return 12, framing.ErrFrameLen
+	case n > 12 && !complete && b[12] != framing.MaxFrameData>>8:
+		return 12, framing.ErrShort
+	case n > 13 && b[12] == framing.MaxFrameData>>8 && b[13] > framing.MaxFrameData&0xff:
+		return 13, framing.ErrFrameLen
 	case n > 13 && int(binary.BigEndian.Uint16(b[12:])) > remaining:
-		return 13, ErrTooLong
+		return 13, framing.ErrTooLong
 	}
 	return 0, nil
 }

@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/distcache/distcache/internal/base/framing"
 )
 
 // A Message is a complete request or response, which may span several frames.
@@ -21,9 +23,9 @@ func AppendMessage(dst []byte, m *Message) []byte { return AppendParts(dst, m, n
 // a large value in order to prepend a few bytes.
 func AppendParts(dst []byte, m *Message, head []byte) []byte {
 	rest := m.Payload
-	dst = slices.Grow(dst, Size(len(head)+len(rest)))
+	dst = slices.Grow(dst, framing.Size(len(head)+len(rest)))
 	for {
-		n := min(len(head)+len(rest), MaxFrameData)
+		n := min(len(head)+len(rest), framing.MaxFrameData)
 		last := n == len(head)+len(rest)
 		dst = appendHeader(dst, m, n, last)
 		h := min(n, len(head))
@@ -35,14 +37,8 @@ func AppendParts(dst []byte, m *Message, head []byte) []byte {
 	}
 }
 
-// Size returns the encoded size in bytes, including frame headers, of a message with an n-byte payload.
-func Size(n int) int {
-	frames := max(1, (n+MaxFrameData-1)/MaxFrameData)
-	return n + frames*HeaderSize
-}
-
 func appendHeader(dst []byte, m *Message, n int, complete bool) []byte {
-	dst = binary.BigEndian.AppendUint32(dst, Version<<16|PatchLevel)
+	dst = binary.BigEndian.AppendUint32(dst, framing.Version<<16|framing.PatchLevel)
 	dst = append(dst, boolByte(m.Response))
 	dst = binary.BigEndian.AppendUint32(dst, m.UID)
 	dst = append(dst, byte(m.Op>>8), byte(m.Op), boolByte(complete))

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -84,7 +86,7 @@ func TestExamples(t *testing.T) {
 			if got := wire.AppendMessage(nil, &x.msg); !bytes.Equal(got, want) {
 				t.Errorf("written %x, want %x", got, want)
 			}
-			if n := wire.Size(len(x.msg.Payload)); n != len(want) {
+			if n := framing.Size(len(x.msg.Payload)); n != len(want) {
 				t.Errorf("Size says %d bytes, it is %d", n, len(want))
 			}
 			if got := readOne(t, want, x.msg.Response); !equal(&got, &x.msg) {
@@ -109,8 +111,8 @@ func TestSizes(t *testing.T) {
 		}
 		m := wire.Message{UID: 0xfffffffe, Op: wire.OpHave, Payload: payload}
 		b := wire.AppendMessage([]byte("before"), &m)[len("before"):]
-		if want := x.size + x.frames*wire.HeaderSize; len(b) != want || wire.Size(x.size) != want {
-			t.Errorf("%d bytes: written as %d, Size %d, want %d", x.size, len(b), wire.Size(x.size), want)
+		if want := x.size + x.frames*framing.HeaderSize; len(b) != want || framing.Size(x.size) != want {
+			t.Errorf("%d bytes: written as %d, Size %d, want %d", x.size, len(b), framing.Size(x.size), want)
 		}
 		if got := readOne(t, b, false); !equal(&got, &m) {
 			t.Errorf("%d bytes come back as %d", x.size, len(got.Payload))
@@ -136,16 +138,16 @@ func TestEmptyLastFrame(t *testing.T) {
 
 func TestFrameBytes(t *testing.T) {
 	b := wire.AppendMessage(nil, &wire.Message{
-		Response: true, UID: 0x01020304, Op: wire.ClassPeer.Op(2), Payload: make([]byte, 2049),
+		Response: true, UID: 0x01020304, Op: codec.ClassPeer.Op(2), Payload: make([]byte, 2049),
 	})
-	first, second := b[:wire.HeaderSize], b[wire.HeaderSize+2048:]
+	first, second := b[:framing.HeaderSize], b[framing.HeaderSize+2048:]
 	if want := unhex(t, "00110000 01 01020304 70 02 00 0800"); !bytes.Equal(first, want) {
 		t.Errorf("first header %x, want %x", first, want)
 	}
 	if want := unhex(t, "00110000 01 01020304 70 02 01 0001 00"); !bytes.Equal(second, want) {
 		t.Errorf("second frame %x, want %x", second, want)
 	}
-	if n := binary.BigEndian.Uint16(first[12:]); n != wire.MaxFrameData {
+	if n := binary.BigEndian.Uint16(first[12:]); n != framing.MaxFrameData {
 		t.Error(n)
 	}
 }
@@ -172,13 +174,13 @@ func TestNames(t *testing.T) {
 // TestMemoryOfLargeMessages checks that encoding and decoding a 1 MiB message take only a few allocations, instead of
 // one per frame.
 func TestMemoryOfLargeMessages(t *testing.T) {
-	m := wire.Message{Op: wire.OpLoad, Payload: make([]byte, 1<<20)}
+	m := wire.Message{Op: codec.OpLoad, Payload: make([]byte, 1<<20)}
 	if n := testing.AllocsPerRun(10, func() { wire.AppendMessage(nil, &m) }); n > 2 {
 		t.Errorf("encoding took %v allocations, want at most 2", n)
 	}
 	b, rules := wire.AppendMessage(nil, &m), wire.Requests.WithState()
 	rules.Later = true
-	m.Op = wire.OpChange
+	m.Op = codec.OpChange
 	b = wire.AppendMessage(b[:0], &m)
 	src := bytes.NewReader(nil)
 	r, got := wire.NewReader(src, rules), new(wire.Message)

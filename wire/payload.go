@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/binary"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/framing"
 )
 
 // CheckAdd validates the arguments of an ADD request, in the order that the protocol specifies. It returns
@@ -15,15 +17,6 @@ func CheckAdd(id, data []byte, timeout time.Duration) error {
 		return IDRange
 	case len(data) == 0 || len(data) > MaxData:
 		return DataRange
-	}
-	return nil
-}
-
-// CheckID returns NotOK if id is empty or longer than MaxID. NotOK is the response to a GET, REMOVE or HAVE with such
-// an ID.
-func CheckID(id []byte) error {
-	if len(id) == 0 || len(id) > MaxID {
-		return NotOK
 	}
 	return nil
 }
@@ -51,15 +44,15 @@ func ParseAdd(payload []byte) (id, data []byte, timeout time.Duration, err error
 
 // SplitAdd is like [ParseAdd], but does not enforce the size limits of the ID and the data.
 func SplitAdd(payload []byte) (id, data []byte, timeout time.Duration, err error) {
-	if len(payload) < AddOverhead {
-		return nil, nil, 0, ErrShortAdd
+	if len(payload) < framing.AddOverhead {
+		return nil, nil, 0, framing.ErrShortAdd
 	}
 	timeout = time.Duration(binary.BigEndian.Uint32(payload)) * time.Millisecond
 	if timeout > MaxTimeout {
 		return nil, nil, 0, TimeoutRange
 	}
 	n := binary.BigEndian.Uint32(payload[4:])
-	rest := payload[AddOverhead:]
+	rest := payload[framing.AddOverhead:]
 	if uint64(n) >= uint64(len(rest)) {
 		return nil, nil, 0, Corrupt
 	}

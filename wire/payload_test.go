@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -26,8 +28,8 @@ func TestParseAddOrder(t *testing.T) {
 		payload []byte
 		want    error
 	}{
-		{"empty", nil, wire.ErrShortAdd},
-		{"7 bytes", addPayload(week+1, 0, 0)[:7], wire.ErrShortAdd},
+		{"empty", nil, framing.ErrShortAdd},
+		{"7 bytes", addPayload(week+1, 0, 0)[:7], framing.ErrShortAdd},
 		{"timeout and id length", addPayload(week+1, 100, 5), wire.TimeoutRange},
 		{"timeout and nothing else", addPayload(week+1, 0, 0), wire.TimeoutRange},
 		{"largest timeout field", addPayload(1<<32-1, 1, 2), wire.TimeoutRange},
@@ -55,7 +57,7 @@ func TestParseAddOrder(t *testing.T) {
 			t.Errorf("%s: re-encoding changed the payload", x.name)
 		}
 	}
-	if !errors.Is(wire.ErrShortAdd, wire.ErrCorrupt) {
+	if !errors.Is(framing.ErrShortAdd, wire.ErrCorrupt) {
 		t.Error("ErrShortAdd does not match ErrCorrupt")
 	}
 }
@@ -79,11 +81,11 @@ func TestCheckAdd(t *testing.T) {
 		}
 	}
 	for n, want := range map[int]error{0: wire.NotOK, 1: nil, 64: nil, 65: wire.NotOK} {
-		if err := wire.CheckID(make([]byte, n)); err != want {
+		if err := codec.CheckID(make([]byte, n)); err != want {
 			t.Errorf("id of %d bytes: %v, want %v", n, err, want)
 		}
 	}
-	if n := len(addPayload(0, 32, 32+wire.MaxAddData)); n != wire.MaxPayload {
+	if n := len(addPayload(0, 32, 32+codec.MaxAddData)); n != wire.MaxPayload {
 		t.Errorf("an ADD of MaxAddData has %d bytes", n)
 	}
 }

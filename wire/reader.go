@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"slices"
+
+	"github.com/distcache/distcache/internal/base/framing"
 )
 
 // bufferSize is the size of a Reader's buffer, which holds one full frame or a burst of small frames.
@@ -68,14 +70,14 @@ func (r *Reader) Read(m *Message) error {
 // frame's header, or nil, and payload is the number of data bytes read so far in this message.
 func (r *Reader) header(prev *Header, payload int) (Header, error) {
 	for {
-		n := min(r.br.Buffered(), HeaderSize)
+		n := min(r.br.Buffered(), framing.HeaderSize)
 		b, _ := r.br.Peek(n)
 		if _, err := r.rules.CheckHeader(b, prev, payload); err != nil {
 			return Header{}, err
 		}
-		if n == HeaderSize {
+		if n == framing.HeaderSize {
 			h := ParseHeader(b)
-			_, err := r.br.Discard(HeaderSize)
+			_, err := r.br.Discard(framing.HeaderSize)
 			return h, err
 		}
 		if _, err := r.br.Peek(n + 1); err != nil {
@@ -95,31 +97,31 @@ func (r Rules) Parse(m *Message, b []byte) (consumed int, err error) {
 	var h Header
 	payload := 0
 	for prev := (*Header)(nil); !h.Last; prev = &h {
-		next := b[consumed:min(consumed+HeaderSize, len(b))]
+		next := b[consumed:min(consumed+framing.HeaderSize, len(b))]
 		if _, err := r.CheckHeader(next, prev, payload); err != nil {
 			return 0, err
 		}
-		if len(next) < HeaderSize {
+		if len(next) < framing.HeaderSize {
 			return 0, nil
 		}
 		h = ParseHeader(next)
 		payload += h.Len
-		consumed += HeaderSize + h.Len
+		consumed += framing.HeaderSize + h.Len
 		if consumed > len(b) {
 			return 0, nil
 		}
 	}
-	const frame = HeaderSize + MaxFrameData // size of every frame except the last
+	const frame = framing.HeaderSize + framing.MaxFrameData // size of every frame except the last
 	for at := frame; at < consumed; at += frame {
-		copy(b[HeaderSize+at/frame*MaxFrameData:], b[at+HeaderSize:min(at+frame, consumed)])
+		copy(b[framing.HeaderSize+at/frame*framing.MaxFrameData:], b[at+framing.HeaderSize:min(at+frame, consumed)])
 	}
-	*m = Message{r.Response, h.UID, h.Op, b[HeaderSize : HeaderSize+payload]}
+	*m = Message{r.Response, h.UID, h.Op, b[framing.HeaderSize : framing.HeaderSize+payload]}
 	return consumed, nil
 }
 
 func truncated(err error) error {
 	if errors.Is(err, io.EOF) {
-		return ErrTruncated
+		return framing.ErrTruncated
 	}
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -47,35 +49,35 @@ func feedByteByByte(t *testing.T, b []byte, rules wire.Rules) (int, error) {
 func TestRules(t *testing.T) {
 	const rest = "ffffffffffffffffffffffffffffffff"
 	sixteen := strings.Repeat(fullFrame(), 15)
-	frame := wire.HeaderSize + wire.MaxFrameData
+	frame := framing.HeaderSize + framing.MaxFrameData
 	for _, x := range []struct {
 		name string
 		hex  string
 		err  error
 		at   int // number of bytes consumed before the error
 	}{
-		{"version, first byte", "01" + rest, wire.ErrVersion, 1},
-		{"version, second byte", "0010" + rest, wire.ErrVersion, 2},
-		{"another protocol", "474554202f20485454502f312e310d0a", wire.ErrVersion, 1},
-		{"response", "00110000 01" + rest, wire.ErrDirection, 5},
-		{"direction of 2", "0011ffff 02" + rest, wire.ErrDirection, 5},
-		{"class", "00110000 00 ffffffff 01" + rest, wire.ErrClass, 10},
-		{"peer class", "00110000 00 ffffffff 70" + rest, wire.ErrClass, 10},
-		{"operation", "00110000 00 ffffffff 00 04" + rest, wire.ErrOperation, 11},
-		{"complete", "00110000 00 ffffffff 00 03 02" + rest, wire.ErrComplete, 12},
-		{"length, high byte", "00110000 00 ffffffff 00 03 01 09" + rest, wire.ErrFrameLen, 13},
-		{"length of 2049", "00110000 00 ffffffff 00 03 01 0801" + rest, wire.ErrFrameLen, 14},
-		{"incomplete and 2047", "00110000 00 ffffffff 00 03 00 07ff" + rest, wire.ErrShort, 13},
-		{"incomplete and empty", "00110000 00 ffffffff 00 03 00 0000" + rest, wire.ErrShort, 13},
-		{"incomplete and 2049", "00110000 00 ffffffff 00 03 00 0801" + rest, wire.ErrFrameLen, 14},
-		{"another uid", fullFrame() + "00110000 00 00000100" + rest, wire.ErrMixed, frame + 8},
-		{"another operation", fullFrame() + "00110000 00 00000001 00 01" + rest, wire.ErrMixed, frame + 11},
-		{"a bad second frame", fullFrame() + "00120000" + rest, wire.ErrVersion, frame + 2},
-		{"a 17th frame", sixteen + fullFrameHeader + rest, wire.ErrTooLong, 15*frame + 12},
-		{"after a good message", "00110000 00 00000001 00 01 01 0001 78" + "02" + rest, wire.ErrVersion, 16},
-		{"end in a header", "00110000 00 0000", wire.ErrTruncated, 7},
-		{"end in the data", "00110000 00 00000001 00 01 01 0002 78", wire.ErrTruncated, 15},
-		{"end between frames", fullFrame(), wire.ErrTruncated, frame},
+		{"version, first byte", "01" + rest, framing.ErrVersion, 1},
+		{"version, second byte", "0010" + rest, framing.ErrVersion, 2},
+		{"another protocol", "474554202f20485454502f312e310d0a", framing.ErrVersion, 1},
+		{"response", "00110000 01" + rest, framing.ErrDirection, 5},
+		{"direction of 2", "0011ffff 02" + rest, framing.ErrDirection, 5},
+		{"class", "00110000 00 ffffffff 01" + rest, framing.ErrClass, 10},
+		{"peer class", "00110000 00 ffffffff 70" + rest, framing.ErrClass, 10},
+		{"operation", "00110000 00 ffffffff 00 04" + rest, framing.ErrOperation, 11},
+		{"complete", "00110000 00 ffffffff 00 03 02" + rest, framing.ErrComplete, 12},
+		{"length, high byte", "00110000 00 ffffffff 00 03 01 09" + rest, framing.ErrFrameLen, 13},
+		{"length of 2049", "00110000 00 ffffffff 00 03 01 0801" + rest, framing.ErrFrameLen, 14},
+		{"incomplete and 2047", "00110000 00 ffffffff 00 03 00 07ff" + rest, framing.ErrShort, 13},
+		{"incomplete and empty", "00110000 00 ffffffff 00 03 00 0000" + rest, framing.ErrShort, 13},
+		{"incomplete and 2049", "00110000 00 ffffffff 00 03 00 0801" + rest, framing.ErrFrameLen, 14},
+		{"another uid", fullFrame() + "00110000 00 00000100" + rest, framing.ErrMixed, frame + 8},
+		{"another operation", fullFrame() + "00110000 00 00000001 00 01" + rest, framing.ErrMixed, frame + 11},
+		{"a bad second frame", fullFrame() + "00120000" + rest, framing.ErrVersion, frame + 2},
+		{"a 17th frame", sixteen + fullFrameHeader + rest, framing.ErrTooLong, 15*frame + 12},
+		{"after a good message", "00110000 00 00000001 00 01 01 0001 78" + "02" + rest, framing.ErrVersion, 16},
+		{"end in a header", "00110000 00 0000", framing.ErrTruncated, 7},
+		{"end in the data", "00110000 00 00000001 00 01 01 0002 78", framing.ErrTruncated, 15},
+		{"end between frames", fullFrame(), framing.ErrTruncated, frame},
 		{"end between messages", "00110000 00 00000001 00 01 01 0001 78", io.EOF, 15},
 		{"nothing", "", io.EOF, 0},
 	} {
@@ -91,7 +93,7 @@ func TestRules(t *testing.T) {
 	}
 	t.Run("request to a client", func(t *testing.T) {
 		n, err := feedByteByByte(t, unhex(t, "00110000 00"+rest), wire.Responses)
-		if err != wire.ErrDirection || n != 5 {
+		if err != framing.ErrDirection || n != 5 {
 			t.Errorf("%v after %d bytes", err, n)
 		}
 	})
@@ -99,15 +101,15 @@ func TestRules(t *testing.T) {
 
 // TestLongestMessage checks that the payload limit is enforced exactly, even if it is not a multiple of the frame size.
 func TestLongestMessage(t *testing.T) {
-	odd := wire.Rules{Class: wire.ClassPeer, Ops: 9, MaxPayload: 5000}
+	odd := wire.Rules{Class: codec.ClassPeer, Ops: 9, MaxPayload: 5000}
 	for _, x := range []struct {
 		rules wire.Rules
 		size  int
 		want  error
 	}{
 		{odd, 0, nil}, {odd, 4096, nil}, {odd, 5000, nil},
-		{odd, 5001, wire.ErrTooLong}, {odd, 6144, wire.ErrTooLong}, {odd, 9000, wire.ErrTooLong},
-		{wire.Requests, wire.MaxPayload, nil}, {wire.Requests, wire.MaxPayload + 1, wire.ErrTooLong},
+		{odd, 5001, framing.ErrTooLong}, {odd, 6144, framing.ErrTooLong}, {odd, 9000, framing.ErrTooLong},
+		{wire.Requests, wire.MaxPayload, nil}, {wire.Requests, wire.MaxPayload + 1, framing.ErrTooLong},
 	} {
 		b := wire.AppendMessage(nil, &wire.Message{Op: x.rules.Class.Op(3), Payload: make([]byte, x.size)})
 		var m wire.Message
@@ -149,7 +151,7 @@ func TestReaderAllocations(t *testing.T) {
 		var m wire.Message
 		src.Reset(claims)
 		r.Reset(src)
-		if err := r.Read(&m); err != wire.ErrTruncated {
+		if err := r.Read(&m); err != framing.ErrTruncated {
 			t.Fatal(err)
 		}
 		if cap(m.Payload) != 0 {
@@ -184,7 +186,7 @@ func FuzzFrameHeader(f *testing.F) {
 		f.Add(unhex(f, s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		b = b[:min(len(b), wire.HeaderSize)]
+		b = b[:min(len(b), framing.HeaderSize)]
 		read := func(src io.Reader) error {
 			var m wire.Message
 			return wire.NewReader(src, wire.Requests).Read(&m)
@@ -193,7 +195,7 @@ func FuzzFrameHeader(f *testing.F) {
 		if whole != bytewise {
 			t.Fatalf("%v at once, %v byte by byte", whole, bytewise)
 		}
-		good := len(b) == wire.HeaderSize && b[0] == 0 && b[1] == 0x11 && b[4] == 0 && b[9] == 0 && b[10] < 4 &&
+		good := len(b) == framing.HeaderSize && b[0] == 0 && b[1] == 0x11 && b[4] == 0 && b[9] == 0 && b[10] < 4 &&
 			b[11] == 1 && b[12] == 0 && b[13] == 0
 		switch {
 		case good && whole != nil, !good && whole == nil:
@@ -225,9 +227,9 @@ func FuzzReader(f *testing.F) {
 			switch {
 			case err == nil && (parseErr != nil || !equal(&parsed, &m)):
 				t.Fatalf("%+v is parsed as %+v, %v", m, parsed, parseErr)
-			case (err == io.EOF || err == wire.ErrTruncated) && (n != 0 || parseErr != nil):
+			case (err == io.EOF || err == framing.ErrTruncated) && (n != 0 || parseErr != nil):
 				t.Fatalf("a message that is not whole is parsed as %d bytes, %v", n, parseErr)
-			case err != nil && err != io.EOF && err != wire.ErrTruncated && parseErr != err:
+			case err != nil && err != io.EOF && err != framing.ErrTruncated && parseErr != err:
 				t.Fatalf("parsing says %v, reading %v", parseErr, err)
 			}
 			rest = rest[n:]
@@ -240,10 +242,10 @@ func FuzzReader(f *testing.F) {
 				}
 				return
 			}
-			if len(m.Payload) > wire.MaxPayload || m.Response != response || m.Op >= wire.UserOps {
+			if len(m.Payload) > wire.MaxPayload || m.Response != response || m.Op >= codec.UserOps {
 				t.Fatalf("accepted the invalid message %+v", m)
 			}
-			taken += wire.Size(len(m.Payload))
+			taken += framing.Size(len(m.Payload))
 			again := readOne(t, wire.AppendMessage(nil, &m), response)
 			if !equal(&again, &m) {
 				t.Fatalf("%+v comes back as %+v", m, again)

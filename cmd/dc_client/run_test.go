@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -234,8 +235,8 @@ func TestLargeValuesForMany(t *testing.T) {
 	testutil.OK(t, err)
 	idle := fronttest.Dial(t, dir+"/c")
 	for uid := range uint32(20) {
-		idle.Send(string(wire.AppendMessage(nil, &wire.Message{UID: uid, Op: wire.OpLoad,
-			Payload: wire.AppendLoad(nil, []byte("key"), true)})))
+		idle.Send(string(wire.AppendMessage(nil, &wire.Message{UID: uid, Op: codec.OpLoad,
+			Payload: codec.AppendLoad(nil, []byte("key"), true)})))
 	}
 	var wg sync.WaitGroup
 	for _, c := range all {

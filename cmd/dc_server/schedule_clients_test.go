@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -127,10 +128,10 @@ func (h *history) client(ctx context.Context, number uint64) {
 		id, value, version := h.choose(slot)
 		if o.Value = value; isRecord(id) {
 			o.Kind, o.Cond = lincheck.RecordKind(which), lincheck.RecordCondition(condition, version)
-			o.Keep = keep && o.Kind == wire.OpStore
+			o.Keep = keep && o.Kind == codec.OpStore
 		}
 		// A swap is sent as the Redis command GETSET, which has no condition and no TTL.
-		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap {
+		if o.Swap = swap && o.Kind == codec.OpStore; o.Swap {
 			o.Cond, o.Keep, o.Timeout = wire.Condition{}, false, lincheck.Forever
 		}
 		_ = h.do(context.Background(), conns[to], id, o)
@@ -200,7 +201,7 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 		for id := i; id < len(h.ops); id += len(h.servers) {
 			o := lincheck.Op{Kind: wire.OpGet, By: "end " + s.Name}
 			if isRecord(id) {
-				o.Kind = wire.OpLoad
+				o.Kind = codec.OpLoad
 			}
 			err := retryDisconnected(func() error { return h.do(ctx, c, id, o) })
 			if !errors.Is(err, wire.NotOK) {

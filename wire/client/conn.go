@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -191,7 +192,7 @@ func (c *Conn) Abort(err error) { c.fail(err) }
 // Done returns a channel that is closed when the connection is lost or closed.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// AskFarewell subscribes to the server's shutdown notice (see [wire.Farewell]), and returns a channel that is closed
+// AskFarewell subscribes to the server's shutdown notice (see [codec.Farewell]), and returns a channel that is closed
 // when the notice arrives. The server keeps responding briefly after the notice, but new requests should go to another
 // server.
 //
@@ -215,7 +216,7 @@ func (c *Conn) askFarewell() {
 		<-c.slots
 		return
 	}
-	uid, err := c.start(wire.OpHave, []byte(wire.Farewell), func(response []byte, err error) {
+	uid, err := c.start(wire.OpHave, []byte(codec.Farewell), func(response []byte, err error) {
 		if err != nil { // the request could not be started, because the connection is lost
 			return
 		}
@@ -305,7 +306,7 @@ func (c *Conn) check(op wire.Op, payload []byte) error {
 	if op.Class() == wire.ClassState {
 		n, said := c.StateOps()
 		if !said {
-			n = wire.StateOps
+			n = codec.StateOps
 		}
 		if int(op&0xff) >= n {
 			err = wire.UnknownRequest

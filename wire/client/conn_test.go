@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -177,7 +179,7 @@ func TestPartialWrite(t *testing.T) {
 		p.respond(p.request(), "ok")
 		<-first
 		synctest.Wait() // the second and third requests are now being sent in a single write
-		if _, err := io.ReadFull(p.nc, make([]byte, wire.Size(len("second")))); err != nil {
+		if _, err := io.ReadFull(p.nc, make([]byte, framing.Size(len("second")))); err != nil {
 			t.Fatal(err)
 		}
 		_ = p.nc.Close()
@@ -209,7 +211,7 @@ func TestTruncatedResponse(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.nc.Close()
-	wantErrors(t, (<-out).err, ErrLost, wire.ErrCorrupt, wire.ErrTruncated)
+	wantErrors(t, (<-out).err, ErrLost, wire.ErrCorrupt, framing.ErrTruncated)
 }
 
 func TestCorruptResponses(t *testing.T) {
@@ -357,7 +359,7 @@ func TestStuckConnection(t *testing.T) {
 
 func TestRequestAgainstTheRules(t *testing.T) {
 	c, _ := newConnPair(t, ConnConfig{})
-	_, err := c.Do(t.Context(), wire.UserOps, nil)
+	_, err := c.Do(t.Context(), codec.UserOps, nil)
 	wantErrors(t, err, ErrRequest, ErrNotSent)
 	_, err = c.Do(t.Context(), wire.OpAdd, make([]byte, wire.MaxPayload+1))
 	wantErrors(t, err, ErrRequest, ErrNotSent)
@@ -368,14 +370,14 @@ func TestRequestAgainstTheRules(t *testing.T) {
 
 func TestCustomClass(t *testing.T) {
 	ours, theirs := net.Pipe()
-	rules := wire.Rules{Response: true, Class: wire.ClassPeer, Ops: 9, MaxPayload: 1 << 20}
+	rules := wire.Rules{Response: true, Class: codec.ClassPeer, Ops: 9, MaxPayload: 1 << 20}
 	c := NewConn(ours, ConnConfig{Rules: rules})
 	defer c.Close()
 	requests := rules
 	requests.Response = false
 	p := &peer{t: t, nc: theirs, r: wire.NewReader(theirs, requests)}
 	go p.echo()
-	b, err := c.Do(t.Context(), wire.ClassPeer.Op(8), make([]byte, 1<<20))
+	b, err := c.Do(t.Context(), codec.ClassPeer.Op(8), make([]byte, 1<<20))
 	if err != nil || len(b) != 1<<20 {
 		t.Errorf("%d bytes, %v", len(b), err)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -40,9 +41,9 @@ func TestLearnOnBusyConnection(t *testing.T) {
 			t.Fatalf("Learn returned %v without asking", <-learned)
 		}
 		p.respond(first, "\x01")
-		p.respond(p.request(), string([]byte{byte(wire.NotOK), wire.StateOpsWatch}))
+		p.respond(p.request(), string([]byte{byte(wire.NotOK), codec.StateOpsWatch}))
 		testutil.OK(t, <-learned)
-		if n, said := c.StateOps(); !said || n != wire.StateOpsWatch {
+		if n, said := c.StateOps(); !said || n != codec.StateOpsWatch {
 			t.Errorf("StateOps: %d, %v", n, said)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
@@ -177,11 +178,11 @@ func (c *stallingConn) Write(b []byte) (int, error) {
 		if n == 0 || err != nil {
 			break
 		}
-		if rest = rest[n:]; m.Op == wire.OpOnce {
+		if rest = rest[n:]; m.Op == codec.OpOnce {
 			c.r.beforeCommit()
 			time.Sleep(time.Duration(c.r.delay.Swap(0)))
 		}
-		if m.Op.Class() == wire.ClassState && m.Op != wire.OpWatch {
+		if m.Op.Class() == wire.ClassState && m.Op != codec.OpWatch {
 			c.r.requests.Add(1)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -221,7 +222,7 @@ func TestScoutingReportsALostPage(t *testing.T) {
 		writer := pushClient{serveInBubble(t, s)()}
 		fillScouted(writer)
 		writer.do("DEL zset list", ":2")
-		_, err := s.Commit(t.Context(), []wire.Part{{Do: wire.DoErase, DB: wire.PageDB(0), Key: []byte(s.pages()[0])}})
+		_, err := s.Commit(t.Context(), []wire.Part{{Do: wire.DoErase, DB: codec.PageDB(0), Key: []byte(s.pages()[0])}})
 		testutil.OK(t, err)
 		c := pushClient{serveInBubble(t, s)()}
 		if got := c.transact(readLengths()...); !strings.Contains(got, "-DAMAGED") {

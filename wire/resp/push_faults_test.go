@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -132,7 +133,7 @@ func TestFailedFeedInvalidatesCaches(t *testing.T) {
 		s := startPushServer(t, resp.Limits{})
 		c := s.dial("HELLO 3", "CLIENT TRACKING ON", "GET k")
 		s.feed.down.Store(true)
-		time.Sleep(wire.MaxWatchWait + 100*time.Millisecond)
+		time.Sleep(codec.MaxWatchWait + 100*time.Millisecond)
 		s.feed.down.Store(false)
 		c.do("PING", "invalidate _", "+PONG")
 	})

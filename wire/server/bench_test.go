@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -34,7 +35,7 @@ func exchange(nc net.Conn, req, buf []byte) error {
 	if _, err := nc.Write(req); err != nil {
 		return err
 	}
-	for want := wire.Size(200); want > 0; {
+	for want := framing.Size(200); want > 0; {
 		n, err := nc.Read(buf[:want])
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -104,7 +105,7 @@ func testStoppedMidMessage(t *testing.T) {
 	other := i.dial(t)
 	other.want(wire.NotOK, wire.OpHave, []byte("a"))
 	whole := request(1, wire.OpAdd, add("a", strings.Repeat("x", 5000), time.Minute))
-	for _, n := range []int{1, 13, 14, 15, wire.HeaderSize + wire.MaxFrameData, len(whole) - 1} {
+	for _, n := range []int{1, 13, 14, 15, framing.HeaderSize + framing.MaxFrameData, len(whole) - 1} {
 		c := i.dial(t)
 		c.write(whole[:n])
 		c.wantClosed()

@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
@@ -23,7 +25,7 @@ func TestUnknownOperation(t *testing.T) {
 	nc, err := net.Dial("tcp", s.addr.String())
 	testutil.OK(t, err)
 	defer nc.Close()
-	for i, ask := range []wire.Message{{UID: 1, Op: later, Payload: make([]byte, 3*wire.MaxFrameData)},
+	for i, ask := range []wire.Message{{UID: 1, Op: later, Payload: make([]byte, 3*framing.MaxFrameData)},
 		{UID: 2, Op: wire.OpHave, Payload: []byte("id")}} {
 		_, err := nc.Write(wire.AppendMessage(nil, &ask))
 		testutil.OK(t, err)
@@ -43,8 +45,8 @@ func TestUnknownOperation(t *testing.T) {
 // Redis and memcached keys the server supports. askFarewell checks that this number equals ops.
 func (c *client) askFarewell(ops byte) {
 	c.t.Helper()
-	if got := c.roundTrip(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {
-		c.t.Fatalf("unexpected response to wire.Farewell: %x", got)
+	if got := c.roundTrip(wire.OpHave, []byte(codec.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {
+		c.t.Fatalf("unexpected response to codec.Farewell: %x", got)
 	}
 }
 
@@ -52,7 +54,7 @@ func (c *client) askFarewell(ops byte) {
 // its connection by sending an unsupported one.
 func TestServerReportsOperations(t *testing.T) {
 	sessions := store.Func(func(context.Context, *store.Request) store.Result { return store.Result{Err: wire.NotOK} })
-	for want, keeps := range map[int]store.Store{0: struct{ store.Store }{sessions}, wire.StateOpsWatch: sessions} {
+	for want, keeps := range map[int]store.Store{0: struct{ store.Store }{sessions}, codec.StateOpsWatch: sessions} {
 		s := start(t, "tcp", server.Config{Store: keeps})
 		nc, err := net.Dial("tcp", s.addr.String())
 		testutil.OK(t, err)
@@ -63,7 +65,7 @@ func TestServerReportsOperations(t *testing.T) {
 			n, said := c.StateOps()
 			return said && n == want
 		})
-		_, err = c.Do(t.Context(), wire.OpLoad, wire.AppendLoad(nil, []byte("key"), true))
+		_, err = c.Do(t.Context(), codec.OpLoad, codec.AppendLoad(nil, []byte("key"), true))
 		if refused := errors.Is(err, wireclient.ErrNotSent); refused != (want == 0) || c.Err() != nil {
 			t.Errorf("%d supported operations: LOAD error %v, connection error %v", want, err, c.Err())
 		}

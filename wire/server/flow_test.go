@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -47,10 +48,10 @@ func TestProxyConnectionKeepsReading(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, _ *fronttest.Slow, as store.Records) {
 		limits := server.Limits{RequestTimeout: testTimeout}
 		c := start(t, "unix", server.Config{Store: as, Limits: limits}).dial(t)
-		c.askFarewell(wire.StateOpsWatch)
+		c.askFarewell(codec.StateOpsWatch)
 		put := func(uid uint32, size int) {
-			payload := wire.AppendStore(nil, fmt.Append(nil, uid), new(wire.Record), wire.Condition{})
-			c.send(uid, wire.OpStore, append(payload, make([]byte, size)...))
+			payload := codec.AppendStore(nil, fmt.Append(nil, uid), new(wire.Record), wire.Condition{})
+			c.send(uid, codec.OpStore, append(payload, make([]byte, size)...))
 		}
 		put(100, wire.MaxValue)
 		c.want(wire.NotOK, wire.OpHave, []byte("a"))
@@ -102,16 +103,16 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 		defer ours.Close()
 		go s.ServeConn(theirs)
 		c := &client{t, ours, wire.NewReader(ours, wire.Responses.WithState())}
-		c.askFarewell(wire.StateOpsWatch)
+		c.askFarewell(codec.StateOpsWatch)
 		conns = append(conns, c)
 	}
 	many := uint32(all / proxies)
 	var requests []byte
 	for uid := range many {
 		key := fmt.Append(nil, uid%keys)
-		one := request(uid, wire.OpLoad, wire.AppendLoad(nil, key, true))
+		one := request(uid, codec.OpLoad, codec.AppendLoad(nil, key, true))
 		if kind == "keyspace" {
-			one = request(uid, wire.OpRead, wire.AppendName([]byte{1}, 0, string(key)))
+			one = request(uid, codec.OpRead, codec.AppendName([]byte{1}, 0, string(key)))
 		}
 		requests = append(requests, one...)
 	}
@@ -157,27 +158,27 @@ func TestLargeValuesInOrder(t *testing.T) {
 			defer ours.Close()
 			go s.ServeConn(theirs)
 			c := &client{t, ours, wire.NewReader(ours, wire.Responses.WithState())}
-			c.askFarewell(wire.StateOpsWatch)
+			c.askFarewell(codec.StateOpsWatch)
 			const many, size = 300, 64 << 10
 			go func() {
 				for uid := range uint32(many) {
 					key := fmt.Append(nil, uid%3)
 					if uid/3%6 == 0 {
 						r := wire.Record{Value: make([]byte, size+uid/18)}
-						payload := wire.AppendStore(nil, key, &r, wire.Condition{})
-						ours.Write(request(uid, wire.OpStore, append(payload, r.Value...)))
+						payload := codec.AppendStore(nil, key, &r, wire.Condition{})
+						ours.Write(request(uid, codec.OpStore, append(payload, r.Value...)))
 					} else {
-						ours.Write(request(uid, wire.OpLoad, wire.AppendLoad(nil, key, true)))
+						ours.Write(request(uid, codec.OpLoad, codec.AppendLoad(nil, key, true)))
 					}
 				}
 			}()
 			for range many {
 				time.Sleep(time.Millisecond)
 				m := c.recv()
-				if m.Op != wire.OpLoad {
+				if m.Op != codec.OpLoad {
 					continue
 				}
-				if r, err := wire.ParseLoaded(m.Payload); err != nil || len(r.Value) != size+int(m.UID/18) {
+				if r, err := codec.ParseLoaded(m.Payload); err != nil || len(r.Value) != size+int(m.UID/18) {
 					t.Errorf("kind %d: load %d returned %d bytes, %v", kind, m.UID, len(r.Value), err)
 				}
 			}
@@ -200,10 +201,10 @@ func TestLargeValuesTimeOut(t *testing.T) {
 			ours, theirs := net.Pipe()
 			go s.ServeConn(theirs)
 			c := &client{t, ours, wire.NewReader(ours, wire.Responses.WithState())}
-			c.askFarewell(wire.StateOpsWatch)
+			c.askFarewell(codec.StateOpsWatch)
 			const many = 20
 			for uid := range uint32(many) {
-				c.send(uid, wire.OpLoad, wire.AppendLoad(nil, []byte("a"), true))
+				c.send(uid, codec.OpLoad, codec.AppendLoad(nil, []byte("a"), true))
 			}
 			time.Sleep(3 * time.Second)
 			var late int

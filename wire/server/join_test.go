@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -213,7 +214,7 @@ func TestConcurrentClearsAreRefused(t *testing.T) {
 		i := start(t, "unix", server.Config{Store: gated})
 		c := i.dial(t)
 		c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
-		c.pipeline(1, 20, wire.OpClear, nil)
+		c.pipeline(1, 20, codec.OpClear, nil)
 		close(gated.gate)
 		c.wantResponses(1, 20, []byte{byte(wire.NotOK)})
 		i.wantIdle(t)

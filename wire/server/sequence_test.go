@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -148,7 +149,7 @@ func TestRecordsOfSessionsOnly(t *testing.T) {
 		return store.Do(ctx, sessions, r)
 	})}).dial(t)
 	c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
-	c.want(wire.Disconnected, wire.OpLoad, wire.AppendLoad(nil, []byte("key"), true))
+	c.want(wire.Disconnected, codec.OpLoad, codec.AppendLoad(nil, []byte("key"), true))
 	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour))
 }
 
@@ -162,25 +163,25 @@ func TestJoinedRecordRequests(t *testing.T) {
 	c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
 	key := []byte("key")
 	put := func(value string, cond wire.Condition) []byte {
-		return append(wire.AppendStore(nil, key, &wire.Record{Value: []byte(value)}, cond), value...)
+		return append(codec.AppendStore(nil, key, &wire.Record{Value: []byte(value)}, cond), value...)
 	}
-	load := func(value bool) []byte { return wire.AppendLoad(nil, key, value) }
+	load := func(value bool) []byte { return codec.AppendLoad(nil, key, value) }
 	asked := []struct {
 		op      wire.Op
 		payload []byte
 		status  wire.Status
 		value   string
 	}{
-		{wire.OpStore, put("one", wire.Condition{}), wire.OK, ""},
-		{wire.OpStore, put("two", wire.Condition{If: wire.IfVersion, Version: 12345}), wire.OtherVersion, ""},
-		{wire.OpErase, wire.AppendErase(nil, key, wire.Condition{}), wire.OK, ""},
-		{wire.OpStore, put("three", wire.Condition{If: wire.IfPresent}), wire.NotOK, ""},
-		{wire.OpStore, put("four", wire.Condition{If: wire.IfAbsent}), wire.OK, ""},
-		{wire.OpLoad, load(true), wire.OK, "four"},
-		{wire.OpLoad, load(true), wire.OK, "four"},
-		{wire.OpLoad, load(false), wire.OK, ""},
-		{wire.OpStore, put("five", wire.Condition{}), wire.OK, ""},
-		{wire.OpLoad, load(true), wire.OK, "five"},
+		{codec.OpStore, put("one", wire.Condition{}), wire.OK, ""},
+		{codec.OpStore, put("two", wire.Condition{If: wire.IfVersion, Version: 12345}), wire.OtherVersion, ""},
+		{codec.OpErase, codec.AppendErase(nil, key, wire.Condition{}), wire.OK, ""},
+		{codec.OpStore, put("three", wire.Condition{If: wire.IfPresent}), wire.NotOK, ""},
+		{codec.OpStore, put("four", wire.Condition{If: wire.IfAbsent}), wire.OK, ""},
+		{codec.OpLoad, load(true), wire.OK, "four"},
+		{codec.OpLoad, load(true), wire.OK, "four"},
+		{codec.OpLoad, load(false), wire.OK, ""},
+		{codec.OpStore, put("five", wire.Condition{}), wire.OK, ""},
+		{codec.OpLoad, load(true), wire.OK, "five"},
 	}
 	for n, a := range asked {
 		c.send(uint32(n), a.op, a.payload)
@@ -197,13 +198,13 @@ func TestJoinedRecordRequests(t *testing.T) {
 			t.Fatalf("response %d: got uid %d, status %v; want %v", n, m.UID, wire.Status(m.Payload[0]), a.status)
 		}
 		switch {
-		case a.op == wire.OpLoad:
-			r, err := wire.ParseLoaded(m.Payload)
+		case a.op == codec.OpLoad:
+			r, err := codec.ParseLoaded(m.Payload)
 			if string(r.Value) != a.value || err != nil || r.Version != versions[len(versions)-1] {
 				t.Errorf("response %d: got %+v, %v; want %q at version %d", n, r, err, a.value, versions)
 			}
-		case a.op == wire.OpStore && a.status == wire.OK:
-			version, err := wire.ParseStored(m.Payload)
+		case a.op == codec.OpStore && a.status == wire.OK:
+			version, err := codec.ParseStored(m.Payload)
 			if err != nil || len(versions) > 0 && version <= versions[len(versions)-1] {
 				t.Errorf("response %d: got version %d after %d, %v; want a higher version", n, version, versions, err)
 			}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -33,7 +35,7 @@ func TestOperations(t *testing.T) {
 
 func operations(t *testing.T, c *client) {
 	id32 := strings.Repeat("k", 32)
-	largest := strings.Repeat("d", wire.MaxAddData)
+	largest := strings.Repeat("d", codec.MaxAddData)
 	c.want(wire.NotOK, wire.OpHave, []byte("a"))
 	c.want(wire.NotOK, wire.OpGet, []byte("a"))
 	c.want(wire.NotOK, wire.OpRemove, []byte("a"))
@@ -168,7 +170,7 @@ func TestStats(t *testing.T) {
 	c.want(wire.MatchingSession, wire.OpAdd, add("a", "hello", time.Minute))
 	c.roundTrip(wire.OpGet, []byte("a"))
 	c.want(wire.NotOK, wire.OpHave, []byte("b"))
-	in, out := uint64(2*wire.Size(14)+2*wire.Size(1)), uint64(3*wire.Size(1)+wire.Size(5))
+	in, out := uint64(2*framing.Size(14)+2*framing.Size(1)), uint64(3*framing.Size(1)+framing.Size(5))
 	testutil.Eventually(t, "all response bytes are counted", func() bool { return i.Stats().BytesOut == out })
 	s := i.Stats()
 	if s.Requests() != 4 || s.Accepted != 1 || s.Connections != 1 || s.InFlight != 0 {

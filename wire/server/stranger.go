@@ -3,6 +3,7 @@ package server
 import (
 	"net"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 )
@@ -22,7 +23,7 @@ func (s *Server) isStranger(c *serve.Conn) bool {
 // checkStranger returns wire.Denied if the client is a stranger, and op is not an operation on sessions. A stranger may
 // also register, so that a proxy can retry its writes of sessions safely.
 func (h *handler) checkStranger(op wire.Op) error {
-	if op.Class() != wire.ClassState || op == wire.OpRegister || !h.s.isStranger(h.conn) {
+	if op.Class() != wire.ClassState || op == codec.OpRegister || !h.s.isStranger(h.conn) {
 		return nil
 	}
 	client, _ := h.conn.Addrs()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -48,15 +49,15 @@ func TestStrangersGetOnlySessions(t *testing.T) {
 		t.Errorf("the question was logged: %s", &log)
 	}
 	for op, payload := range map[wire.Op][]byte{
-		wire.OpLoad:   wire.AppendLoad(nil, login, true),
-		wire.OpStore:  wire.AppendStore(nil, login, &wire.Record{}, wire.Condition{}),
-		wire.OpErase:  wire.AppendErase(nil, login, wire.Condition{}),
-		wire.OpClear:  nil,
-		wire.OpRead:   wire.AppendName([]byte{1}, 0, login),
-		wire.OpChange: wire.AppendPart(nil, &wire.Part{Do: wire.DoErase, Key: login}),
-		wire.OpScan:   wire.AppendScan(nil, 0, 0, 10, nil),
-		wire.OpCount:  nil,
-		wire.OpWatch:  wire.AppendWatch(nil, &wire.Watch{Filters: []wire.Filter{{Kinds: wire.SessionKinds}}}),
+		codec.OpLoad:   codec.AppendLoad(nil, login, true),
+		codec.OpStore:  codec.AppendStore(nil, login, &wire.Record{}, wire.Condition{}),
+		codec.OpErase:  codec.AppendErase(nil, login, wire.Condition{}),
+		codec.OpClear:  nil,
+		codec.OpRead:   codec.AppendName([]byte{1}, 0, login),
+		codec.OpChange: codec.AppendPart(nil, &wire.Part{Do: wire.DoErase, Key: login}),
+		codec.OpScan:   codec.AppendScan(nil, 0, 0, 10, nil),
+		codec.OpCount:  nil,
+		codec.OpWatch:  codec.AppendWatch(nil, &codec.Watch{Filters: []wire.Filter{{Kinds: wire.SessionKinds}}}),
 	} {
 		c.want(wire.Denied, op, payload)
 	}
@@ -94,7 +95,7 @@ func TestWhoIsAStranger(t *testing.T) {
 	} {
 		c := connectFrom(t, server.Config{Store: newMemory(t), LocalRecords: test.localRecords}, test.from)
 		c.want(test.want, wire.OpHave, []byte(access.RecordsQuery))
-		if got := c.roundTrip(wire.OpCount, nil); !bytes.HasPrefix(got, []byte{byte(test.want)}) {
+		if got := c.roundTrip(codec.OpCount, nil); !bytes.HasPrefix(got, []byte{byte(test.want)}) {
 			t.Errorf("%+v: COUNT returns %v", test, got)
 		}
 	}

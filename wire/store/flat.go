@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 )
@@ -66,7 +67,7 @@ func (f *flattener) flatten(ctx context.Context, names []Name, records []wire.Re
 			continue
 		}
 		r.Value, err = collection.Flatten(r.Type, r.Value, tree, room, func(keys []string) ([][]byte, error) {
-			return f.readPages(ctx, wire.PageDB(names[i].DB), keys)
+			return f.readPages(ctx, codec.PageDB(names[i].DB), keys)
 		})
 		switch {
 		case err == nil:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -19,7 +20,7 @@ type overtaken struct {
 }
 
 func (s *overtaken) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	if parts := s.parts; parts != nil && wire.IsPageDB(names[0].DB) {
+	if parts := s.parts; parts != nil && codec.IsPageDB(names[0].DB) {
 		s.parts = nil
 		if _, err := s.Commit(ctx, parts); err != nil {
 			return nil, err
@@ -37,7 +38,7 @@ func TestReadFlat(t *testing.T) {
 	}{
 		"replaced": {second.Parts("k"), 1 + 200*100, nil},
 		"deleted":  {[]wire.Part{{Do: wire.DoErase, Key: []byte("k")}}, 0, nil},
-		"page lost": {[]wire.Part{{Do: wire.DoErase, DB: wire.PageDB(0), Key: first.Pages[0].Key}}, 0,
+		"page lost": {[]wire.Part{{Do: wire.DoErase, DB: codec.PageDB(0), Key: first.Pages[0].Key}}, 0,
 			collection.ErrMissingPage},
 		"too large": {storetest.NewTree(0, 3, wire.MaxLongValue/100+1).Parts("k"), 0, wire.DataRange},
 	} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/wire"
 )
@@ -78,7 +79,7 @@ func (m *Memory) admits(parts []wire.Part) bool {
 	pageGrowth := make(map[treeID]int)
 	for i := range parts {
 		p := &parts[i]
-		if wire.IsPageDB(p.DB) {
+		if codec.IsPageDB(p.DB) {
 			pageGrowth[treeOfPart(p)] += len(p.Value) - len(m.readPage(Name{DB: p.DB, Key: string(p.Key)}).Value)
 			continue
 		}

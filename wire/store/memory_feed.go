@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
@@ -22,7 +23,7 @@ type memoryFeed struct {
 // Events implements [Feed].
 func (m *Memory) Events(ctx context.Context, after wire.Position,
 	filters []wire.Filter) ([]wire.Event, wire.Position, error) {
-	if err := wire.CheckFilters(filters); err != nil {
+	if err := codec.CheckFilters(filters); err != nil {
 		return nil, after, err
 	}
 	ring := m.startFeed()

@@ -5,10 +5,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
-// A treeID identifies the tree of a paged collection in a Memory; see [wire.PageDB].
+// A treeID identifies the tree of a paged collection in a Memory; see [codec.PageDB].
 type treeID struct {
 	db     uint8 // database of the collection, not of its pages
 	number uint32
@@ -49,8 +50,8 @@ func (m *Memory) ListPages(_ context.Context, db uint8) (keys []string, err erro
 // none.
 func treeOfPart(p *wire.Part) treeID {
 	switch {
-	case wire.IsPageDB(p.DB):
-		return treeID{p.DB - wire.Databases, wire.PageTree(p.Key)}
+	case codec.IsPageDB(p.DB):
+		return treeID{p.DB - wire.Databases, codec.PageTree(p.Key)}
 	case p.Do == wire.DoStore:
 		return treeID{p.DB, p.Tree}
 	}
@@ -99,7 +100,7 @@ func (m *Memory) sharesTree(parts []wire.Part) bool {
 		switch p := &parts[i]; {
 		case p.Do == wire.DoEmpty:
 			emptied[p.DB] = true
-		case p.Do != wire.DoCheck && p.Do != wire.DoPublish && !wire.IsPageDB(p.DB):
+		case p.Do != wire.DoCheck && p.Do != wire.DoPublish && !codec.IsPageDB(p.DB):
 			if old := m.items[itemKey{p.DB + 1, string(p.Key)}]; old != nil && old.tree != 0 && !emptied[p.DB] {
 				gained[old.treeID()]--
 			}
@@ -136,7 +137,7 @@ func (m *Memory) writePage(p *wire.Part, version uint64) {
 
 // readPage returns the named page. Its version is 0 if the page does not exist.
 func (m *Memory) readPage(n Name) wire.Record {
-	t := m.trees[treeID{n.DB - wire.Databases, wire.PageTree(n.Key)}]
+	t := m.trees[treeID{n.DB - wire.Databases, codec.PageTree(n.Key)}]
 	if t == nil {
 		return wire.Record{}
 	}

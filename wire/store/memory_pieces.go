@@ -3,6 +3,7 @@ package store
 import (
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/stagedcommit"
 	"github.com/distcache/distcache/wire"
 )
@@ -19,7 +20,7 @@ func (m *Memory) stageOrExpand(parts []wire.Part) ([]wire.Part, error) {
 			if !stagedcommit.MayStage(&p) {
 				return nil, wire.Corrupt
 			}
-			piece.Value = wire.AppendPart(piece.Value, &p)
+			piece.Value = codec.AppendPart(piece.Value, &p)
 		}
 		return []wire.Part{piece}, nil
 	}
@@ -35,9 +36,9 @@ func (m *Memory) stageOrExpand(parts []wire.Part) ([]wire.Part, error) {
 		}
 		for b := piece.data; len(b) > 0; {
 			// A client may have stored any value under the key, so check the parts again.
-			p, rest, err := wire.ParsePart(b, 0)
+			p, rest, err := codec.ParsePart(b, 0)
 			switch {
-			case err != nil || p.CheckWide() != nil || !stagedcommit.MayStage(&p):
+			case err != nil || codec.CheckWidePart(&p) != nil || !stagedcommit.MayStage(&p):
 				return nil, wire.Corrupt
 			case len(staged) == stagedcommit.MaxParts:
 				return nil, wire.DataRange

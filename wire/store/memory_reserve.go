@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
@@ -34,7 +35,7 @@ func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*re
 	names := make([]reservation.Name, 0, len(parts))
 	m.mu.RLock()
 	for i := range parts {
-		if wire.IsPageDB(parts[i].DB) || parts[i].Do == wire.DoPublish {
+		if codec.IsPageDB(parts[i].DB) || parts[i].Do == wire.DoPublish {
 			continue
 		}
 		db, key := parts[i].DB, string(parts[i].Key)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -31,14 +32,14 @@ func (m *Memory) stagingFits(parts []wire.Part) bool {
 		staged[x.treeID()] = true
 	}
 	for i := range parts {
-		if p := &parts[i]; p.Do == wire.DoStore && !wire.IsPageDB(p.DB) && internalkey.IsStaging(p.Key) {
+		if p := &parts[i]; p.Do == wire.DoStore && !codec.IsPageDB(p.DB) && internalkey.IsStaging(p.Key) {
 			root := m.growth(itemKey{p.DB + 1, string(p.Key)}, len(p.Value))
 			growth.Add(root.Records, root.Bytes)
 			staged[treeOfPart(p)] = true
 		}
 	}
 	for i := range parts {
-		if p := &parts[i]; p.Do == wire.DoStore && wire.IsPageDB(p.DB) && staged[treeOfPart(p)] {
+		if p := &parts[i]; p.Do == wire.DoStore && codec.IsPageDB(p.DB) && staged[treeOfPart(p)] {
 			growth.Bytes += len(p.Key) + len(p.Value)
 		}
 	}

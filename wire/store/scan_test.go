@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/base/scanorder"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -19,7 +20,7 @@ func TestScanAllFitsIntoOneResponse(t *testing.T) {
 		testutil.OK(t, err)
 	}
 	first, next, err := m.Scan(t.Context(), 0, 0, scanorder.All, nil)
-	if err != nil || next == 0 || len(first)*(2+wire.MaxKey) > wire.MaxLaterPayload {
+	if err != nil || next == 0 || len(first)*(2+wire.MaxKey) > framing.MaxLaterPayload {
 		t.Fatalf("the first step returned %d keys, cursor %d, error %v", len(first), next, err)
 	}
 	rest, next, err := m.Scan(t.Context(), 0, next, scanorder.All, nil)

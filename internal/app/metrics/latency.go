@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 )
@@ -20,10 +21,10 @@ var Latencies = []float64{
 // A Latency records request latency histograms for distcache's own protocol, one per operation. Use its Observe method
 // as server.Config.Observe.
 type Latency struct {
-	byOp [wire.ClientOps]prometheus.Observer
+	byOp [codec.ClientOps]prometheus.Observer
 	// lazyByOp holds the latency histograms of the operations that extend the original distcache protocol. Many servers
 	// never receive them, so each histogram is created on first use.
-	lazyByOp [endOfOps - wire.OpRead]func() prometheus.Observer
+	lazyByOp [endOfOps - codec.OpRead]func() prometheus.Observer
 	slowest
 }
 
@@ -40,11 +41,11 @@ func NewLatency(reg prometheus.Registerer) *Latency {
 	l := new(Latency)
 	reg.MustRegister(vec, l.slowest.collector("distcache"))
 	for i := range l.byOp {
-		l.byOp[i] = vec.WithLabelValues(operation(wire.OpAt(i)))
+		l.byOp[i] = vec.WithLabelValues(operation(codec.OpAt(i)))
 	}
 	for i := range l.lazyByOp {
 		l.lazyByOp[i] = sync.OnceValue(func() prometheus.Observer {
-			return vec.WithLabelValues(operation(wire.OpRead + wire.Op(i)))
+			return vec.WithLabelValues(operation(codec.OpRead + wire.Op(i)))
 		})
 	}
 	return l
@@ -52,10 +53,10 @@ func NewLatency(reg prometheus.Registerer) *Latency {
 
 // Observe records the latency of one request. It ignores unknown operations.
 func (l *Latency) Observe(op wire.Op, _ wire.Status, took time.Duration) {
-	if i := op.Index(); i < len(l.byOp) {
+	if i := codec.OpIndex(op); i < len(l.byOp) {
 		l.byOp[i].Observe(took.Seconds())
-	} else if op >= wire.OpRead && op < endOfOps {
-		l.lazyByOp[op-wire.OpRead]().Observe(took.Seconds())
+	} else if op >= codec.OpRead && op < endOfOps {
+		l.lazyByOp[op-codec.OpRead]().Observe(took.Seconds())
 	} else {
 		return
 	}

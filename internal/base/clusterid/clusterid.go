@@ -43,7 +43,7 @@ type Source interface {
 	ClusterInfo() Info
 }
 
-// An encoded Info follows the wire.Guide in the response to wire.WhomToAsk:
+// An encoded Info follows the codec.Guide in the response to codec.WhomToAsk:
 //
 //	offset size field
 //	0      1    flags        the sum of the constants below

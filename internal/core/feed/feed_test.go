@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -114,7 +115,7 @@ func TestPositions(t *testing.T) {
 // TestWorkLimit checks that a read with many filters stops early, and that the next reads continue without loss.
 func TestWorkLimit(t *testing.T) {
 	r := newRing(t, minRingBytes)
-	filters := slices.Repeat([]wire.Filter{{Kinds: wire.Stored, Prefix: "wanted"}}, wire.MaxFilters)
+	filters := slices.Repeat([]wire.Filter{{Kinds: wire.Stored, Prefix: "wanted"}}, codec.MaxFilters)
 	commit(r, 2, append(make([]string, maxComparisons/len(filters)), "wanted")...)
 	events, next, err := r.Read(t.Context(), endOf(1), 2, filters, nil)
 	if len(events) != 0 || err != nil {
@@ -170,7 +171,7 @@ func TestWait(t *testing.T) {
 		"reset":       func(r *Ring, _ context.CancelFunc) { r.Reset(9, stampOf(9)) },
 		"close":       func(r *Ring, _ context.CancelFunc) { r.Close() },
 		"cancel":      func(_ *Ring, cancel context.CancelFunc) { cancel() },
-		"timeout":     func(*Ring, context.CancelFunc) { time.Sleep(wire.MaxWatchWait) },
+		"timeout":     func(*Ring, context.CancelFunc) { time.Sleep(codec.MaxWatchWait) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRing(t, minRingBytes)

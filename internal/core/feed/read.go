@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"sort"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -92,7 +93,7 @@ func (r *Ring) Position(upTo uint64) (wire.Position, error) {
 type smallOnlyKey struct{}
 
 // SmallOnly returns a context with which a request for events fails with wire.DataRange instead of returning more than
-// wire.MaxSmallEventBytes. Use it until the memory for a large result is reserved.
+// codec.MaxSmallEventBytes. Use it until the memory for a large result is reserved.
 func SmallOnly(ctx context.Context) context.Context {
 	return context.WithValue(ctx, smallOnlyKey{}, true)
 }
@@ -136,7 +137,7 @@ type Opener func(db uint8, channel, data []byte) ([]byte, error)
 // that message, or open's error if there are none.
 func (r *Ring) Read(ctx context.Context, after wire.Position, upTo uint64, filters []wire.Filter, open Opener) (
 	events []wire.Event, next wire.Position, err error) {
-	events, next, _, err = r.scan(ctx, after, upTo, filters, wire.MaxEvents, open)
+	events, next, _, err = r.scan(ctx, after, upTo, filters, codec.MaxEvents, open)
 	if err == wire.Missed {
 		r.mu.Lock()
 		r.stats.Missed++
@@ -156,7 +157,7 @@ func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filte
 		return nil, after, false, wire.Missed
 	}
 	var size, comparisons int
-	kinds := wire.KindsOf(filters)
+	kinds := codec.KindsOf(filters)
 	smallOnly := IsSmallOnly(ctx)
 	selector := selectorOf(ctx)
 	for next = after; c.advance(); next = c.at {
@@ -173,11 +174,11 @@ func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filte
 		if c.kind != wire.Published && kinds&wire.Notified == 0 {
 			c.data = nil // The watcher has not asked for keyspace notifications.
 		}
-		size += wire.EventSize(len(c.key), len(c.data))
-		if len(events) == maxEvents || len(events) > 0 && size > wire.MaxEventBytes {
+		size += codec.EventSize(len(c.key), len(c.data))
+		if len(events) == maxEvents || len(events) > 0 && size > codec.MaxEventBytes {
 			return events, next, true, nil
 		}
-		if size > wire.MaxSmallEventBytes && smallOnly {
+		if size > codec.MaxSmallEventBytes && smallOnly {
 			return nil, after, false, wire.DataRange
 		}
 		if c.sealed {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -37,7 +38,7 @@ func waitLimit(ctx context.Context) time.Duration {
 	if d, ok := ctx.Value(waitKey{}).(time.Duration); ok {
 		return d
 	}
-	return wire.MaxWatchWait
+	return codec.MaxWatchWait
 }
 
 // WaitTime returns how long a request for events with the context ctx may wait. It leaves half of the time until ctx's
@@ -57,7 +58,7 @@ func (r *Ring) Wait(ctx context.Context, after wire.Position, filters []wire.Fil
 		return false
 	}
 	// Register before the scan, so that no event can arrive unnoticed between the scan and the wait.
-	w := &waiter{filters: filters, selector: selectorOf(ctx), kinds: wire.KindsOf(filters), woken: make(chan struct{})}
+	w := &waiter{filters: filters, selector: selectorOf(ctx), kinds: codec.KindsOf(filters), woken: make(chan struct{})}
 	newest, ok := r.register(w)
 	if !ok {
 		return false

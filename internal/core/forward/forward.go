@@ -5,14 +5,15 @@ import (
 	"errors"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
 // These operations are valid only inside a ONCE request. The payload of OpExecute is a [Request], and that of OpSettle
 // is empty. After the status OK, the response to either is a [Response].
 const (
-	OpExecute = wire.OpWatch + 1
-	OpSettle  = wire.OpWatch + 2
+	OpExecute = codec.OpWatch + 1
+	OpSettle  = codec.OpWatch + 2
 )
 
 // ErrUnavailable is the status of an EXECUTE that had no effect, because no leader was able to execute it.

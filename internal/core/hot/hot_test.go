@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -40,7 +41,7 @@ func TestConcurrentSamples(t *testing.T) {
 		c.Note("b", 2, []byte(strings.Repeat("7", 1000)), true)
 		c.NoteKeyless("a", NoDatabase, false)
 		c.Note("a", 0, []byte(internalkey.Access), false)
-		c.Note("a", wire.PageDB(1), []byte("page"), false)
+		c.Note("a", codec.PageDB(1), []byte("page"), false)
 
 		long := Key{2, hexOf(strings.Repeat("7", MaxKeyBytes)), Count{1, 1}}
 		want := Report{Seconds: 1, Count: Count{4, 2},

@@ -4,13 +4,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
 // maxFilterKey limits the length of a key in the filter, which is sent with every request for events.
 const maxFilterKey = 256
 
-// A filter covers a growing set of topics with at most wire.MaxFilters store filters. To stay within that limit, it
+// A filter covers a growing set of topics with at most codec.MaxFilters store filters. To stay within that limit, it
 // shortens keys to prefixes. It may then select more events than the topics do, but never fewer.
 type filter struct {
 	filters []wire.Filter
@@ -25,7 +26,7 @@ func (f *filter) list() []wire.Filter { return slices.Clone(f.filters) }
 // add makes f cover t, and reports whether that has changed f.
 func (f *filter) add(t Topic) (widened bool) {
 	widened = f.insert(*t.Filter())
-	for len(f.filters) > wire.MaxFilters {
+	for len(f.filters) > codec.MaxFilters {
 		f.shorten()
 	}
 	return widened

@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/optional"
@@ -221,7 +222,7 @@ func (h *Hub) narrow() {
 // advance sends one request to the feed, and distributes the events of the response. If the hub has no position, the
 // request reads the present position instead. If coarsen is true, advance first makes the filter coarser.
 func (h *Hub) advance(coarsen bool) error {
-	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.Timeout+wire.MaxWatchWait)
+	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.Timeout+codec.MaxWatchWait)
 	defer cancel()
 	h.mu.Lock()
 	if coarsen {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -72,7 +73,7 @@ func TestRefusedBatchIsSplit(t *testing.T) {
 type checkingStore struct{ store.Keyspace }
 
 func (s checkingStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	if slices.ContainsFunc(names, func(n store.Name) bool { return wire.IsWideKey(n.Key) }) {
+	if slices.ContainsFunc(names, func(n store.Name) bool { return codec.IsWideKey(n.Key) }) {
 		return nil, wire.IDRange
 	}
 	return s.Keyspace.Read(ctx, names, how)

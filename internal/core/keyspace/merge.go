@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -44,7 +45,7 @@ func (e *Engine) mayMergeRead(n store.Name) bool {
 	if e.store.Keyspace == nil || e.store.inMemory {
 		return false
 	}
-	isOrdinaryKey := !wire.IsWideName(n.DB, n.Key) && !internalkey.IsReserved(n.Key)
+	isOrdinaryKey := !codec.IsWideName(n.DB, n.Key) && !internalkey.IsReserved(n.Key)
 	return isOrdinaryKey && e.sizeHint(n) == 0
 }
 

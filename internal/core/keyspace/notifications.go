@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
@@ -162,7 +163,7 @@ func (c *commit) lastPartTakes(n *notification) bool {
 	}
 	p := &c.parts[last]
 	mayCarryCode := notify.Carriers(n.code)&feed.KindOf(p) != 0
-	return mayCarryCode && len(p.Notifications) < wire.MaxNotifications
+	return mayCarryCode && len(p.Notifications) < codec.MaxNotifications
 }
 
 var (

@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/stagedcommit"
 	"github.com/distcache/distcache/wire"
 )
@@ -59,7 +60,7 @@ func (b *batch) commitInPieces(c *commit) error {
 func (c *commit) split(from, maxParts int) (pieces []*commit) {
 	var piece *commit
 	for i := from; i < len(c.parts); i++ {
-		if piece == nil || len(piece.parts) == maxParts || piece.size+c.parts[i].Size() > maxPieceBytes {
+		if piece == nil || len(piece.parts) == maxParts || piece.size+codec.PartSize(&c.parts[i]) > maxPieceBytes {
 			piece = &commit{unconditional: true}
 			pieces = append(pieces, piece)
 		}

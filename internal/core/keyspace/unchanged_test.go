@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -22,7 +23,7 @@ func TestPutUnchangedCommitsOnlyACheck(t *testing.T) {
 		return s.Wide.Commit(ctx, parts)
 	}
 	testutil.OK(t, e.Do(t.Context(), onK(func(tx *keyspace.Tx) (err error) {
-		for range 2 * wire.MaxNotifications {
+		for range 2 * codec.MaxNotifications {
 			err = errors.Join(err, tx.PutUnchanged(name("k")))
 		}
 		return err

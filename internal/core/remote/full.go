@@ -1,11 +1,14 @@
 package remote
 
-import "github.com/distcache/distcache/wire"
+import (
+	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/wire"
+)
 
 // IsFull reports whether response refuses a STORE request because the store is full. Such a response has the status
 // Disconnected, which all clients know, followed by the status Full, which a client may ignore.
 func IsFull(op wire.Op, response []byte) bool {
-	if op != wire.OpStore || len(response) != 2 {
+	if op != codec.OpStore || len(response) != 2 {
 		return false
 	}
 	return wire.Status(response[0]) == wire.Disconnected && wire.Status(response[1]) == wire.Full

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -64,7 +65,7 @@ func namesPiece(p *wire.Part) bool {
 // MayStage reports whether p may be a part of a piece.
 func MayStage(p *wire.Part) bool {
 	isChange := p.Do == wire.DoStore || p.Do == wire.DoErase
-	isClientRecord := !wire.IsPageDB(p.DB) && !internalkey.IsReserved(p.Key)
+	isClientRecord := !codec.IsPageDB(p.DB) && !internalkey.IsReserved(p.Key)
 	dependsOnState := p.If.If != wire.Always || p.KeepExpiry || p.Tree != 0
 	return !dependsOnState && (p.Do == wire.DoPublish || isChange && isClientRecord)
 }

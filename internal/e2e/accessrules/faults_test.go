@@ -12,6 +12,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -155,7 +156,7 @@ func TestRulesSurvive(t *testing.T) {
 		},
 		"flushes": func(t *testing.T, s *site, n *testcluster.Node) {
 			s.direct("root").connect("FLUSHDB", "FLUSHALL")
-			s.direct("root").raw().want(request{op: wire.OpClear}, wire.OK)
+			s.direct("root").raw().want(request{op: codec.OpClear}, wire.OK)
 			_, err := n.FlushRecords(s.context())
 			testutil.OK(t, err)
 			_, err = n.FlushSessions(s.context())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -25,7 +26,7 @@ type shopPages struct {
 
 func (p shopPages) Get(secrets []collection.Secret) (pages [][]byte) {
 	for _, key := range secrets {
-		name := store.Name{DB: wire.PageDB(1), Key: key.Key(p.tree)}
+		name := store.Name{DB: codec.PageDB(1), Key: key.Key(p.tree)}
 		stored, err := p.s.Leader().Read(p.s.context(), []store.Name{name}, store.Values|store.Roots)
 		testutil.OK(p.s.t, err)
 		page, err := key.Open(stored[0].Value)
@@ -42,7 +43,7 @@ func (s *site) forgeCopy(root wire.Record) []wire.Part {
 	pages := shopPages{s: s, tree: root.Tree}
 	for _, key := range collection.Secrets(root.Type, root.Value, pages, 1000) {
 		page := strings.ReplaceAll(string(pages.Get([]collection.Secret{key})[0]), secret, "evil")
-		parts = append(parts, wire.Part{Do: wire.DoStore, DB: wire.PageDB(3), Key: []byte(key.Key(root.Tree)),
+		parts = append(parts, wire.Part{Do: wire.DoStore, DB: codec.PageDB(3), Key: []byte(key.Key(root.Tree)),
 			Record: wire.Record{Value: key.Seal([]byte(page))}})
 	}
 	return parts

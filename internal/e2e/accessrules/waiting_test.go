@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -213,7 +214,7 @@ func TestWhatClientsHoldIsAccountedToTheirNames(t *testing.T) {
 			for range 256 {
 				c.register()
 			}
-			c.want(request{op: wire.OpRegister}, wire.Full)
+			c.want(request{op: codec.OpRegister}, wire.Full)
 		}
 		shop, blog := s.direct("shop", n).raw(), s.direct("blog4", n).raw()
 		shopSession, blogSession := shop.register(), blog.register()

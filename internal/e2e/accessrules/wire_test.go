@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
@@ -78,12 +80,12 @@ func (c rawConn) want(r request, want wire.Status) []byte {
 // register returns the ID of a new client session.
 func (c rawConn) register() uint64 {
 	c.t.Helper()
-	return binary.BigEndian.Uint64(c.want(request{op: wire.OpRegister}, wire.OK))
+	return binary.BigEndian.Uint64(c.want(request{op: codec.OpRegister}, wire.OK))
 }
 
 func once(client, number uint64, r request) request {
-	return request{r.op.String() + " " + r.what, wire.OpOnce,
-		append(wire.AppendOnce(nil, wire.Identity{Client: client, Number: number, Lowest: 1}, r.op), r.payload...)}
+	return request{r.op.String() + " " + r.what, codec.OpOnce,
+		append(codec.AppendOnce(nil, wire.Identity{Client: client, Number: number, Lowest: 1}, r.op), r.payload...)}
 }
 
 func proven(r request) request {
@@ -96,48 +98,48 @@ func add(id string) request {
 }
 
 func load(key string) request {
-	return request{key, wire.OpLoad, wire.AppendLoad(nil, []byte(key), true)}
+	return request{key, codec.OpLoad, codec.AppendLoad(nil, []byte(key), true)}
 }
 
 func put(key string) request {
-	head := wire.AppendStore(nil, []byte(key), new(wire.Record), wire.Condition{})
-	return request{key, wire.OpStore, append(head, 'v')}
+	head := codec.AppendStore(nil, []byte(key), new(wire.Record), wire.Condition{})
+	return request{key, codec.OpStore, append(head, 'v')}
 }
 
 func erase(key string) request {
-	return request{key, wire.OpErase, wire.AppendErase(nil, []byte(key), wire.Condition{})}
+	return request{key, codec.OpErase, codec.AppendErase(nil, []byte(key), wire.Condition{})}
 }
 
 func read(how store.How, names ...store.Name) request {
-	r := request{fmt.Sprint(names), wire.OpRead, []byte{byte(how)}}
+	r := request{fmt.Sprint(names), codec.OpRead, []byte{byte(how)}}
 	for _, n := range names {
-		r.payload = wire.AppendName(r.payload, n.DB, n.Key)
+		r.payload = codec.AppendName(r.payload, n.DB, n.Key)
 	}
 	return r
 }
 
 func change(parts ...wire.Part) request {
-	r := request{op: wire.OpChange}
+	r := request{op: codec.OpChange}
 	for _, p := range parts {
 		r.what += fmt.Sprintf("[action %d, database %d, key %s]", p.Do, p.DB, p.Key)
-		r.payload = wire.AppendPart(r.payload, &p)
+		r.payload = codec.AppendPart(r.payload, &p)
 	}
 	return r
 }
 
 func scan(db uint8, prefix string) request {
-	return request{fmt.Sprint(db, " ", prefix), wire.OpScan, wire.AppendScan(nil, db, 0, 1000, []byte(prefix))}
+	return request{fmt.Sprint(db, " ", prefix), codec.OpScan, codec.AppendScan(nil, db, 0, 1000, []byte(prefix))}
 }
 
 func watch(after wire.Position, filters ...wire.Filter) request {
-	return request{fmt.Sprint(filters), wire.OpWatch,
-		wire.AppendWatch(nil, &wire.Watch{After: after, Wait: wire.MaxWatchWait, Filters: filters})}
+	return request{fmt.Sprint(filters), codec.OpWatch,
+		codec.AppendWatch(nil, &codec.Watch{After: after, Wait: codec.MaxWatchWait, Filters: filters})}
 }
 
 // events sends a WATCH, which must succeed.
 func (c rawConn) events(after wire.Position, filters ...wire.Filter) ([]wire.Event, wire.Position) {
 	c.t.Helper()
-	events, next, err := wire.ParseEvents(c.want(watch(after, filters...), wire.OK))
+	events, next, err := codec.ParseEvents(c.want(watch(after, filters...), wire.OK))
 	testutil.OK(c.t, err)
 	return events, next
 }
@@ -147,10 +149,10 @@ func readsOf(n store.Name) []request {
 	own := store.Name{DB: 3, Key: "own"}
 	all := []request{read(0, n), read(store.Values, n), read(store.Values|store.Roots, own, n),
 		read(store.ToChange, n)}
-	if !wire.IsPageDB(n.DB) {
+	if !codec.IsPageDB(n.DB) {
 		all = append(all, change(wire.Part{DB: n.DB, Key: []byte(n.Key), If: wire.Condition{If: wire.IfPresent}}))
 	}
-	if n.DB == 0 && !wire.IsWideKey(n.Key) {
+	if n.DB == 0 && !codec.IsWideKey(n.Key) {
 		all = append(all, load(n.Key))
 	}
 	return all
@@ -165,11 +167,11 @@ func writesOf(n store.Name) (all []request) {
 		{Do: wire.DoStore, Record: wire.Record{Type: wire.TypeList, Tree: 7, Value: []byte("root")}},
 		{Do: wire.DoCheck, Notifications: []byte{notify.Del}},
 	} {
-		if p.DB, p.Key = n.DB, key; p.CheckWide() == nil {
+		if p.DB, p.Key = n.DB, key; codec.CheckWidePart(&p) == nil {
 			all = append(all, change(p), change(own, p), change(p, own))
 		}
 	}
-	if n.DB == 0 && !wire.IsWideKey(n.Key) {
+	if n.DB == 0 && !codec.IsWideKey(n.Key) {
 		all = append(all, put(n.Key), erase(n.Key))
 	}
 	return all
@@ -183,7 +185,7 @@ func (s *site) addPagedList(db uint8) (root wire.Record, page store.Name) {
 	testutil.OK(s.t, err)
 	roots, err := s.Leader().Read(s.context(), []store.Name{{DB: db, Key: "paged"}}, store.Values|store.Roots)
 	testutil.OK(s.t, err)
-	return roots[0], store.Name{DB: wire.PageDB(db), Key: pages[0]}
+	return roots[0], store.Name{DB: codec.PageDB(db), Key: pages[0]}
 }
 
 // addTickets creates the named sets of ticket keys.
@@ -198,10 +200,10 @@ func (s *site) addTickets(sets ...string) {
 // 1.
 func forbiddenRequests(page store.Name) []request {
 	all := []request{add("new"), {secret, wire.OpGet, []byte(secret)}, {secret, wire.OpHave, []byte(secret)},
-		{secret, wire.OpRemove, []byte(secret)}, {op: wire.OpClear}}
+		{secret, wire.OpRemove, []byte(secret)}, {op: codec.OpClear}}
 	for _, n := range []store.Name{
 		{DB: 0, Key: secret}, {DB: 1, Key: secret}, {DB: 1, Key: "missing"}, {DB: 1, Key: ""},
-		{DB: 1, Key: strings.Repeat("k", 300)}, page, {DB: wire.PageDB(0), Key: page.Key},
+		{DB: 1, Key: strings.Repeat("k", 300)}, page, {DB: codec.PageDB(0), Key: page.Key},
 		{DB: 0, Key: internalkey.StagingPrefix + "7"}, {DB: 1, Key: internalkey.StagingPrefix + "7"},
 		{DB: 0, Key: virtualkey.KeySet}, {DB: 1, Key: virtualkey.KeySet},
 		{DB: 0, Key: internalkey.Access}, {DB: 3, Key: internalkey.Access},
@@ -215,11 +217,11 @@ func forbiddenRequests(page store.Name) []request {
 	}
 	for _, n := range []store.Name{{Key: internalkey.Functions}, {Key: virtualkey.Copies}, {Key: virtualkey.NoEviction},
 		{Key: virtualkey.Notifications}, {DB: 3, Key: virtualkey.KeySet},
-		{DB: wire.PageDB(0), Key: virtualkey.MissingPage}, store.Name(reservation.NewMarker(time.Second).Name())} {
+		{DB: codec.PageDB(0), Key: virtualkey.MissingPage}, store.Name(reservation.NewMarker(time.Second).Name())} {
 		all = append(all, writesOf(n)...)
 	}
 	for db := range uint8(2) {
-		all = append(all, change(wire.Part{Do: wire.DoEmpty, DB: db}), scan(db, ""), scan(db|wire.ScanWide, secret),
+		all = append(all, change(wire.Part{Do: wire.DoEmpty, DB: db}), scan(db, ""), scan(db|codec.ScanWide, secret),
 			scan(db, internalkey.Prefix), scan(db, internalkey.TicketReportsPrefix))
 		for _, channel := range []string{"shop:a", "blog", "__keyspace@3__:k"} {
 			all = append(all, change(wire.Part{Do: wire.DoPublish, DB: db, Key: []byte(channel)}))
@@ -242,19 +244,20 @@ func forbiddenRequests(page store.Name) []request {
 func TestEveryWireOperationHasADecision(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		// These operations have tests of their own.
-		decided := map[wire.Op]bool{wire.OpOnce: true, wire.OpRegister: true, wire.OpCount: true, witness.OpTerm: true}
+		decided := map[wire.Op]bool{codec.OpOnce: true, codec.OpRegister: true, codec.OpCount: true,
+			witness.OpTerm: true}
 		for _, r := range forbiddenRequests(store.Name{}) {
 			decided[r.op] = true
 		}
 		e := newRuledSite(t, 1).direct("blog")
-		for _, class := range []wire.Class{wire.ClassUser, wire.ClassState, 2, wire.ClassPeer} {
+		for _, class := range []wire.Class{wire.ClassUser, wire.ClassState, 2, codec.ClassPeer} {
 			for number := range uint8(64) {
 				c, op := e.raw(), class.Op(number)
 				c.send(request{op: op})
 				// The server closes the connection, or responds UnknownRequest.
 				response := make([]byte, 100)
 				n, _ := c.nc.Read(response)
-				if n > 0 && wire.Status(response[wire.HeaderSize]) != wire.UnknownRequest && !decided[op] {
+				if n > 0 && wire.Status(response[framing.HeaderSize]) != wire.UnknownRequest && !decided[op] {
 					t.Errorf("decide which access the operation %#x needs, and add it to forbiddenRequests", uint16(op))
 				}
 			}
@@ -301,7 +304,7 @@ func TestForbiddenWireRequests(t *testing.T) {
 			if r.op == wire.OpHave {
 				counted -= 2
 			}
-			if c.want(r, want); r.op.Writes() {
+			if c.want(r, want); codec.IsWrite(r.op) {
 				c.want(once(session, uint64(i+1), r), wire.Denied)
 				counted++
 			}
@@ -388,7 +391,7 @@ func TestReadOnlyRightsRefuseEveryWireWrite(t *testing.T) {
 		}
 		c.want(add("new"), wire.NotOK)
 		c.want(request{"id", wire.OpRemove, []byte("id")}, wire.NotOK)
-		c.want(request{op: wire.OpClear}, wire.Denied)
+		c.want(request{op: codec.OpClear}, wire.Denied)
 		c.want(change(wire.Part{Do: wire.DoEmpty, DB: 3}), wire.Denied)
 		c.want(change(wire.Part{Do: wire.DoPublish, Key: []byte("blog:a")}), wire.Denied)
 	})
@@ -401,9 +404,9 @@ func TestClientWithoutRightsOnTheWire(t *testing.T) {
 		s.block("root")
 		for _, name := range []string{"nobody", "", "root"} {
 			c := s.direct(name).raw()
-			for _, r := range []request{{op: wire.OpRegister}, {op: wire.OpCount}, change(), watch(wire.Position{}),
+			for _, r := range []request{{op: codec.OpRegister}, {op: codec.OpCount}, change(), watch(wire.Position{}),
 				read(0, store.Name{Key: virtualkey.Copies}), load(virtualkey.Copies),
-				read(0, store.Name{DB: wire.PageDB(0), Key: virtualkey.MissingPage}),
+				read(0, store.Name{DB: codec.PageDB(0), Key: virtualkey.MissingPage}),
 				load(internalkey.SubscribersPrefix)} {
 				c.want(r, wire.Denied)
 			}
@@ -424,7 +427,7 @@ func TestNoClientCanUseTheRecordOfTheRules(t *testing.T) {
 			c := s.direct(name).raw()
 			for _, r := range slices.Concat(readsOf(n), writesOf(n)) {
 				want := wire.Denied
-				if name == "root" && r.op == wire.OpLoad {
+				if name == "root" && r.op == codec.OpLoad {
 					want = wire.OK
 				}
 				c.want(r, want)
@@ -467,14 +470,14 @@ func TestTreesBelongToOneDatabase(t *testing.T) {
 		root, page := s.addPagedList(1)
 		before, c := s.contents(1), s.direct("blog").raw()
 		c.want(change(wire.Part{Do: wire.DoStore, DB: 3, Key: []byte("paged"), Record: root}), wire.OK)
-		for _, r := range []request{read(store.Values, store.Name{DB: wire.PageDB(3), Key: page.Key}),
+		for _, r := range []request{read(store.Values, store.Name{DB: codec.PageDB(3), Key: page.Key}),
 			read(store.Values, store.Name{DB: 3, Key: "paged"})} {
 			c.send(r)
 			if _, rest := c.receive(); len(rest) > 1000 {
 				t.Errorf("READ of %q returned %d bytes", r.what, len(rest))
 			}
 		}
-		c.want(change(wire.Part{Do: wire.DoErase, DB: wire.PageDB(3), Key: []byte(page.Key)},
+		c.want(change(wire.Part{Do: wire.DoErase, DB: codec.PageDB(3), Key: []byte(page.Key)},
 			wire.Part{Do: wire.DoErase, DB: 3, Key: []byte("paged")}), wire.OK)
 		s.Leader().Restart() // empties the caches of pages
 		expect(t, "contents of database 1", s.contents(1), before)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -68,7 +69,7 @@ func TestOpaqueWrapperIsRefusedOnceThereAreRules(t *testing.T) {
 		}
 		raw := e.raw()
 		raw.want(add("id"), wire.NotOK)
-		for _, r := range []request{load("k"), put("k"), scan(0, ""), {op: wire.OpCount},
+		for _, r := range []request{load("k"), put("k"), scan(0, ""), {op: codec.OpCount},
 			watch(wire.Position{}, wire.Filter{Kinds: wire.Stored})} {
 			raw.want(r, wire.Denied)
 		}

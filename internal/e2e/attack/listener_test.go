@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
@@ -116,7 +117,7 @@ func TestClientsThatNeverRead(t *testing.T) {
 func TestIncompleteRequests(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t)
-	store := wire.AppendMessage(nil, &wire.Message{Op: wire.OpStore, Payload: make([]byte, wire.MaxValue)})
+	store := wire.AppendMessage(nil, &wire.Message{Op: codec.OpStore, Payload: make([]byte, wire.MaxValue)})
 	// Write concurrently, because the proxy makes a connection wait for memory before it closes the connection.
 	var all sync.WaitGroup
 	for range scaled(1500) {

@@ -12,14 +12,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
 
 // peerResponseRules describes the valid responses from a node's peer port.
-var peerResponseRules = wire.Rules{Response: true, Class: wire.ClassPeer, Ops: 32, MaxPayload: wire.MaxPayload +
-	wire.MaxFrameData}
+var peerResponseRules = wire.Rules{Response: true, Class: codec.ClassPeer, Ops: 32, MaxPayload: wire.MaxPayload +
+	framing.MaxFrameData}
 
 // A peerClient sends node-to-node RPCs on one connection.
 type peerClient struct {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 )
@@ -27,14 +28,14 @@ func encodePeerRequest(from string, op wire.Op, payload string) []byte {
 
 // These are the operation codes of node-to-node requests, as defined in raftstore/internal/cluster/peerrpc.
 var (
-	opWrite     = wire.ClassPeer.Op(0)
-	opRead      = wire.ClassPeer.Op(1)
-	opHello     = wire.ClassPeer.Op(4)
-	opJoin      = wire.ClassPeer.Op(5)
-	opMove      = wire.ClassPeer.Op(6)
-	opDrop      = wire.ClassPeer.Op(7)
-	opTransfer  = wire.ClassPeer.Op(8)
-	opBootstrap = wire.ClassPeer.Op(10)
+	opWrite     = codec.ClassPeer.Op(0)
+	opRead      = codec.ClassPeer.Op(1)
+	opHello     = codec.ClassPeer.Op(4)
+	opJoin      = codec.ClassPeer.Op(5)
+	opMove      = codec.ClassPeer.Op(6)
+	opDrop      = codec.ClassPeer.Op(7)
+	opTransfer  = codec.ClassPeer.Op(8)
+	opBootstrap = codec.ClassPeer.Op(10)
 )
 
 // TestUnauthorizedPeers checks that the peer port sends no data to anyone who lacks a matching node certificate from

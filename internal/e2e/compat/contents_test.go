@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -123,7 +124,7 @@ func (c *contents) addInitialSessions(ctx context.Context, to store.Records) err
 // layout. It notes in c what the store must contain afterward.
 func (c *contents) fill(ctx context.Context, to store.Records) error {
 	sizes := [][2]int{ // sizes of the ID and of the data, in bytes
-		{32, 1}, {32, 160}, {32, 200}, {16, 2000}, {64, 2048}, {1, 2049}, {32, 5000}, {32, wire.MaxAddData},
+		{32, 1}, {32, 160}, {32, 200}, {16, 2000}, {64, 2048}, {1, 2049}, {32, 5000}, {32, codec.MaxAddData},
 	}
 	for i := range 20 {
 		size := [2]int{32, 200}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -47,10 +48,10 @@ func TestFullStoreKeepsItsStatus(t *testing.T) {
 		testutil.OK(t, err)
 		conn := client.NewConn(nc, client.ConnConfig{})
 		defer conn.Close()
-		request := wire.AppendStore(nil, []byte("second"), &wire.Record{}, wire.Condition{})
-		response, err := conn.Do(t.Context(), wire.OpStore, request)
+		request := codec.AppendStore(nil, []byte("second"), &wire.Record{}, wire.Condition{})
+		response, err := conn.Do(t.Context(), codec.OpStore, request)
 		testutil.OK(t, err)
-		if _, err := wire.ParseStored(response); err != wire.Disconnected {
+		if _, err := codec.ParseStored(response); err != wire.Disconnected {
 			t.Errorf("got %v, want Disconnected", err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/internal/testkit/procs"
@@ -102,14 +103,15 @@ func (s *snoopedProxy) sendOwnRequests(t *testing.T) {
 		{Op: wire.OpGet, Payload: missing},
 		{Op: wire.OpHave, Payload: missing},
 		{Op: wire.OpRemove, Payload: missing},
-		{Op: wire.OpLoad, Payload: wire.AppendLoad(nil, missing, true)},
-		{Op: wire.OpStore, Payload: wire.AppendStore(nil, missing, &wire.Record{}, wire.Condition{If: wire.IfPresent})},
-		{Op: wire.OpErase, Payload: wire.AppendErase(nil, missing, wire.Condition{})},
-		{Op: wire.OpClear},
-		{Op: wire.OpChange, Payload: wire.AppendPart(nil, &wire.Part{Do: wire.DoErase, Key: missing,
+		{Op: codec.OpLoad, Payload: codec.AppendLoad(nil, missing, true)},
+		{Op: codec.OpStore,
+			Payload: codec.AppendStore(nil, missing, &wire.Record{}, wire.Condition{If: wire.IfPresent})},
+		{Op: codec.OpErase, Payload: codec.AppendErase(nil, missing, wire.Condition{})},
+		{Op: codec.OpClear},
+		{Op: codec.OpChange, Payload: codec.AppendPart(nil, &wire.Part{Do: wire.DoErase, Key: missing,
 			If: wire.Condition{If: wire.IfVersion, Version: 1}})},
-		{Op: wire.OpCount},
-		{Op: wire.OpWatch, Payload: wire.AppendWatch(nil, &wire.Watch{})},
+		{Op: codec.OpCount},
+		{Op: codec.OpWatch, Payload: codec.AppendWatch(nil, &codec.Watch{})},
 	} {
 		sendOne(t, s.own, m.Op, m.Payload)
 	}
@@ -139,18 +141,18 @@ func (s *snoopedProxy) sendRedisCommands(t *testing.T) {
 // sendRareRequests sends requests directly to dc_snoop. A proxy sends the first ones only after a lost connection, or
 // if a follower is near. The wrappers ONCE and PROVEN appear under their own names only if the node refuses them.
 func (s *snoopedProxy) sendRareRequests(t *testing.T) {
-	clientID, err := wire.ParseRegistered(sendOne(t, s.snoop, wire.OpRegister, nil))
+	clientID, err := codec.ParseRegistered(sendOne(t, s.snoop, codec.OpRegister, nil))
 	testutil.OK(t, err)
 	id, proof := wire.Identity{Client: clientID, Number: 1, Lowest: 1}, witness.Proof{Term: 1, Follower: 1}
-	sendOne(t, s.snoop, wire.OpOnce, wire.AppendOnce(nil, id, forward.OpSettle))
+	sendOne(t, s.snoop, codec.OpOnce, codec.AppendOnce(nil, id, forward.OpSettle))
 	sendOne(t, s.snoop, witness.OpTerm, nil)
 	sendOne(t, s.snoop, witness.OpProven, append(witness.AppendProven(nil, proof, wire.OpGet), "key"...))
-	sendOne(t, s.snoop, witness.OpProven, witness.AppendProven(nil, proof, wire.OpClear))
-	sendOne(t, s.snoop, wire.OpOnce, wire.AppendOnce(nil, id, wire.OpCount))
+	sendOne(t, s.snoop, witness.OpProven, witness.AppendProven(nil, proof, codec.OpClear))
+	sendOne(t, s.snoop, codec.OpOnce, codec.AppendOnce(nil, id, codec.OpCount))
 	// Without ONCE, a full store has another response.
 	large := &wire.Record{Value: make([]byte, 300_000)}
-	store := wire.AppendStore(nil, []byte("key"), large, wire.Condition{})
-	sendOne(t, s.snoop, wire.OpStore, append(store, large.Value...))
+	store := codec.AppendStore(nil, []byte("key"), large, wire.Condition{})
+	sendOne(t, s.snoop, codec.OpStore, append(store, large.Value...))
 }
 
 var (

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -14,11 +15,11 @@ import (
 func RecordKind(which int) wire.Op {
 	switch {
 	case which < 5:
-		return wire.OpStore
+		return codec.OpStore
 	case which < 7:
-		return wire.OpErase
+		return codec.OpErase
 	}
-	return wire.OpLoad
+	return codec.OpLoad
 }
 
 // RecordCondition picks the condition for a conditional write, given a random number from 0 to 7. The parameter latest
@@ -53,13 +54,13 @@ func (o *Op) Do(ctx context.Context, s store.Records, key, data []byte) (err err
 		return s.Have(ctx, key)
 	case wire.OpGet:
 		r.Value, err = s.Get(ctx, key)
-	case wire.OpStore:
+	case codec.OpStore:
 		r = wire.Record{Value: data, Timeout: RecordTimeout(o.Timeout), KeepExpiry: o.Keep}
 		o.Version, err = s.Put(ctx, key, r, o.Cond)
 		return err
-	case wire.OpErase:
+	case codec.OpErase:
 		return s.Erase(ctx, key, o.Cond)
-	case wire.OpLoad:
+	case codec.OpLoad:
 		o.Cond = wire.Condition{}
 		r, err = s.Load(ctx, key, true)
 		if o.Timeout = r.Timeout; o.Timeout == 0 {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -56,16 +57,16 @@ type Op struct {
 	List uint64
 }
 
-func (o Op) stores() bool { return o.Kind == wire.OpAdd || o.Kind == wire.OpStore }
+func (o Op) stores() bool { return o.Kind == wire.OpAdd || o.Kind == codec.OpStore }
 func (o Op) deletes() bool {
-	return o.Kind == wire.OpRemove || o.Kind == wire.OpErase || o.Kind == wire.OpClear
+	return o.Kind == wire.OpRemove || o.Kind == codec.OpErase || o.Kind == codec.OpClear
 }
-func (o Op) reads() bool { return o.Kind == wire.OpGet || o.Kind == wire.OpLoad }
+func (o Op) reads() bool { return o.Kind == wire.OpGet || o.Kind == codec.OpLoad }
 
 func (o Op) String() string {
 	name := map[wire.Op]string{wire.OpAdd: "ADD", wire.OpRemove: "REMOVE", wire.OpGet: "GET",
-		wire.OpHave: "HAVE", wire.OpStore: "STORE", wire.OpErase: "ERASE", wire.OpLoad: "LOAD",
-		wire.OpClear: "CLEAR"}[o.Kind]
+		wire.OpHave: "HAVE", codec.OpStore: "STORE", codec.OpErase: "ERASE", codec.OpLoad: "LOAD",
+		codec.OpClear: "CLEAR"}[o.Kind]
 	end, out := o.Ret.Round(10*time.Microsecond).String(), "no"
 	switch {
 	case o.Unknown:
@@ -85,7 +86,7 @@ func (o Op) String() string {
 	if o.Version > 0 {
 		s += fmt.Sprintf(" version %d", o.Version)
 	}
-	if o.stores() || o.Kind == wire.OpLoad && o.OK {
+	if o.stores() || o.Kind == codec.OpLoad && o.OK {
 		s += " for " + o.Timeout.String()
 	}
 	if o.Until > 0 {
@@ -319,7 +320,7 @@ func (c *checker) step(x item, i int) (item, bool) {
 		if o.OK {
 			return x, there
 		}
-	case wire.OpClear:
+	case codec.OpClear:
 		return none, o.OK || o.Unknown
 	default:
 		return c.stepRecord(x, i, there, gone)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -25,16 +26,16 @@ func TestVerdicts(t *testing.T) {
 	}
 	// In these helpers, each call on a record takes one millisecond.
 	store := func(value, version uint64, call int) Op {
-		o := op(wire.OpStore, value, version > 0, call, call+1)
+		o := op(codec.OpStore, value, version > 0, call, call+1)
 		o.Version = version
 		return o
 	}
 	load := func(value, version uint64, call int) Op {
-		o := op(wire.OpLoad, value, value > 0, call, call+1)
+		o := op(codec.OpLoad, value, value > 0, call, call+1)
 		o.Version = version
 		return o
 	}
-	erase := func(call int) Op { return op(wire.OpErase, 0, true, call, call+1) }
+	erase := func(call int) Op { return op(codec.OpErase, 0, true, call, call+1) }
 	given := func(when wire.If, o Op) Op {
 		o.Cond.If = when
 		return o
@@ -66,7 +67,7 @@ func TestVerdicts(t *testing.T) {
 	// restored returns an operation that restores value from a backup. The backup was taken between 0 and 1 ms, when
 	// the value had a TTL of 50 ms.
 	restored := func(value uint64, call int) Op {
-		o := brief(op(wire.OpStore, value, true, call, call+1))
+		o := brief(op(codec.OpStore, value, true, call, call+1))
 		o.Since, o.Until = 0, ms(1)
 		return o
 	}
@@ -78,7 +79,7 @@ func TestVerdicts(t *testing.T) {
 		o.Swap, o.Old = true, old
 		return o
 	}
-	clear := op(wire.OpClear, 0, true, 4, 5)
+	clear := op(codec.OpClear, 0, true, 4, 5)
 	add, rem, get, have := wire.OpAdd, wire.OpRemove, wire.OpGet, wire.OpHave
 	for name, c := range map[string]struct {
 		ops  []Op
@@ -161,14 +162,14 @@ func TestVerdicts(t *testing.T) {
 		"the TTL is lost": {[]Op{brief(store(1, 1, 0)), load(1, 1, 2)}, "not linearizable"},
 		"TTL too long":    {[]Op{brief(store(1, 1, 0)), left(load(1, 1, 2), 200)}, "not linearizable"},
 		"TTL too short":   {[]Op{brief(store(1, 1, 0)), left(load(1, 1, 2), 20)}, "not linearizable"},
-		"a swap": {[]Op{store(1, 1, 0), swap(1, op(wire.OpStore, 2, true, 2, 3)),
+		"a swap": {[]Op{store(1, 1, 0), swap(1, op(codec.OpStore, 2, true, 2, 3)),
 			load(2, 2, 4)}, ""},
 		"a swap with one that was gone": {[]Op{store(1, 1, 0), store(2, 2, 2),
-			swap(1, op(wire.OpStore, 3, true, 4, 5))}, "not linearizable"},
-		"a swap with nothing": {[]Op{store(1, 1, 0), swap(0, op(wire.OpStore, 2, true, 2, 3))}, "session lost"},
-		"two swaps with one": {[]Op{store(1, 1, 0), swap(1, op(wire.OpStore, 2, true, 2, 9)),
-			swap(1, op(wire.OpStore, 3, true, 2, 9))}, "not linearizable"},
-		"a swap with an unknown STORE": {[]Op{lost(store(1, 0, 0)), swap(1, op(wire.OpStore, 2, true, 2, 3)),
+			swap(1, op(codec.OpStore, 3, true, 4, 5))}, "not linearizable"},
+		"a swap with nothing": {[]Op{store(1, 1, 0), swap(0, op(codec.OpStore, 2, true, 2, 3))}, "session lost"},
+		"two swaps with one": {[]Op{store(1, 1, 0), swap(1, op(codec.OpStore, 2, true, 2, 9)),
+			swap(1, op(codec.OpStore, 3, true, 2, 9))}, "not linearizable"},
+		"a swap with an unknown STORE": {[]Op{lost(store(1, 0, 0)), swap(1, op(codec.OpStore, 2, true, 2, 3)),
 			load(1, 3, 4)}, "stale read"},
 		"all is cleared":             {[]Op{store(1, 1, 0), clear, load(0, 0, 6)}, ""},
 		"cleared just after a STORE": {[]Op{during(store(1, 1, 3), 5), clear, load(0, 0, 6)}, ""},
@@ -202,8 +203,8 @@ func TestBackupOmitsExpiredRecord(t *testing.T) {
 		{"backup after the write", 80, true, false},
 	} {
 		got := Verdict([]Op{
-			{Kind: wire.OpStore, Value: 1, OK: true, Timeout: 50, Call: 0, Ret: 1},
-			{Kind: wire.OpStore, Value: 2, OK: true, Timeout: Forever, Call: 40, Ret: 70,
+			{Kind: codec.OpStore, Value: 1, OK: true, Timeout: 50, Call: 0, Ret: 1},
+			{Kind: codec.OpStore, Value: 2, OK: true, Timeout: Forever, Call: 40, Ret: 70,
 				Cond: wire.Condition{If: wire.IfPresent}},
 			{Kind: wire.OpGet, Backup: c.backup, Call: c.at, Ret: c.at + 1},
 		}, 0, 0)

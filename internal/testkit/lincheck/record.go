@@ -3,6 +3,7 @@ package lincheck
 import (
 	"fmt"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -13,7 +14,7 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	o := c.ops[i]
 	holds, done := holds(o, x), o.OK || o.Unknown
 	switch {
-	case o.Kind == wire.OpLoad && o.OK:
+	case o.Kind == codec.OpLoad && o.OK:
 		hasValue := there && c.ops[x.storedBy].Value == o.Value
 		mayHaveVersion := x.version == 0 || x.version == o.Version
 		if !hasValue || !mayHaveVersion || !c.ttlPlausible(x, o) {
@@ -27,13 +28,13 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 		return item{i, i, o.Version}, there && c.ops[x.storedBy].Value == o.Old
 	case o.Swap && o.OK:
 		return item{i, i, o.Version}, gone
-	case o.Kind == wire.OpStore && done:
+	case o.Kind == codec.OpStore && done:
 		mayReplace := there && holds && !o.Keep
 		mayCreate := gone && o.Cond.If <= wire.IfAbsent
 		return item{i, i, o.Version}, mayReplace || mayCreate
-	case o.Kind == wire.OpErase && done:
+	case o.Kind == codec.OpErase && done:
 		return none, there && holds
-	case o.Kind == wire.OpStore:
+	case o.Kind == codec.OpStore:
 		return none, gone && o.Cond.If > wire.IfAbsent
 	}
 	return none, gone
@@ -44,7 +45,7 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 // have succeeded on x.
 func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	o := c.ops[i]
-	keepsTTL := o.Kind == wire.OpStore && o.Keep
+	keepsTTL := o.Kind == codec.OpStore && o.Keep
 	mayHaveSucceeded := o.OK || o.Unknown
 	if !keepsTTL || !mayHaveSucceeded || !c.mayExist(x, o) || !holds(o, x) {
 		return x, false

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -33,8 +34,8 @@ func TestLongHistories(t *testing.T) {
 func TestManyUnknownOutcomes(t *testing.T) {
 	var ops []Op
 	for i := range time.Duration(60) {
-		ops = append(ops, Op{Kind: wire.OpStore, Value: 100 + uint64(i), Unknown: true, Timeout: Forever, Call: 4 * i},
-			Op{Kind: wire.OpStore, Value: uint64(i), OK: true, Timeout: Forever, Call: 4*i + 1, Ret: 4*i + 2})
+		ops = append(ops, Op{Kind: codec.OpStore, Value: 100 + uint64(i), Unknown: true, Timeout: Forever, Call: 4 * i},
+			Op{Kind: codec.OpStore, Value: uint64(i), OK: true, Timeout: Forever, Call: 4*i + 1, Ret: 4*i + 2})
 	}
 	ops = append(ops, Op{Kind: wire.OpGet, Value: 58, OK: true, Call: 1000, Ret: 1001})
 	if got := Verdict(ops, 0, 0); got != "stale read" {

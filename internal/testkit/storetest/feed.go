@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -227,16 +228,16 @@ func feedPaging(t *testing.T, clients []store.Keyspace) {
 	s, reader := clients[0], clients[len(clients)-1]
 	start := Now(t, s)
 	var parts []wire.Part
-	for i := range testutil.Times(wire.MaxEvents+10, wire.MaxWideParts-2) {
+	for i := range testutil.Times(codec.MaxEvents+10, wire.MaxWideParts-2) {
 		parts = append(parts, Message("", fmt.Sprint(i)))
 	}
-	parts = append(parts, Message("", strings.Repeat("x", wire.MaxEventBytes+1)), Message("", "last"))
+	parts = append(parts, Message("", strings.Repeat("x", codec.MaxEventBytes+1)), Message("", "last"))
 	commitParts(t, s, parts...)
 	for at := start; len(parts) > 0; {
 		events, next, err := reader.(store.Feed).Events(t.Context(), at, []wire.Filter{{Kinds: wire.Published}})
 		testutil.OK(t, err)
-		if n := len(events); n > wire.MaxEvents || n > 1 && wire.EventsSize(events) > wire.MaxEventBytes+100 {
-			t.Fatalf("a response has %d events and %d bytes", n, wire.EventsSize(events))
+		if n := len(events); n > codec.MaxEvents || n > 1 && codec.EventsSize(events) > codec.MaxEventBytes+100 {
+			t.Fatalf("a response has %d events and %d bytes", n, codec.EventsSize(events))
 		}
 		for _, e := range events {
 			if len(parts) == 0 || !bytes.Equal(e.Data, parts[0].Value) {
@@ -260,10 +261,10 @@ func feedRefusals(t *testing.T, clients []store.Keyspace) {
 			filters []wire.Filter
 			want    error
 		}{
-			{now, make([]wire.Filter, wire.MaxFilters), nil},
+			{now, make([]wire.Filter, codec.MaxFilters), nil},
 			{foreign, nil, store.ErrMissed},
 			{future, nil, store.ErrMissed},
-			{now, make([]wire.Filter, wire.MaxFilters+1), wire.DataRange},
+			{now, make([]wire.Filter, codec.MaxFilters+1), wire.DataRange},
 			{now, []wire.Filter{{DB: wire.Databases}}, wire.IDRange},
 			{now, []wire.Filter{{Prefix: strings.Repeat("x", wire.MaxWideKey+1)}}, wire.IDRange},
 			{now, []wire.Filter{{Kinds: 1 << 15}}, wire.UnknownRequest},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -60,7 +61,7 @@ func touch(t *testing.T, writer, reader store.Keyspace) {
 	withValue.Value = []byte("v")
 	unconditional, internal := part("flat", wire.Condition{}, 0), part(internalkey.Functions, present, 0)
 	for _, p := range []wire.Part{withValue, unconditional, internal} {
-		if err := p.CheckWide(); err != wire.Corrupt {
+		if err := codec.CheckWidePart(&p); err != wire.Corrupt {
 			t.Errorf("CheckWide of an invalid touch of %q = %v, want CORRUPT", p.Key, err)
 		}
 	}

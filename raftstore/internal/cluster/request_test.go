@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
-	"github.com/distcache/distcache/wire"
 )
 
 // FuzzMemberRequest checks that decoding and authorizing an arbitrary membership request does not panic.
@@ -18,7 +18,7 @@ func FuzzMemberRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, number byte, b []byte) {
 		var req request
 		if json.Unmarshal(b, &req) == nil {
-			req.senderMatches("n1/00000001", wire.ClassPeer.Op(number))
+			req.senderMatches("n1/00000001", codec.ClassPeer.Op(number))
 		}
 	})
 }

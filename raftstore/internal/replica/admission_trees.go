@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
@@ -52,7 +53,7 @@ func (g *growth) addToTree(p *entry.Part, old *state.Data, exists bool) bool {
 	var before wire.Record
 	if exists && p.If.If != wire.IfAbsent {
 		change -= len(p.Key) + old.Size
-		before.DecodeType(old.Type, old.Flags)
+		codec.DecodeType(&before, old.Type, old.Flags)
 	}
 	if before.Tree != 0 {
 		t := g.tree(p.DB, before.Tree)
@@ -60,8 +61,8 @@ func (g *growth) addToTree(p *entry.Part, old *state.Data, exists bool) bool {
 		t.moves = t.moves || p.Do == wire.DoErase
 	}
 	switch {
-	case wire.IsPageDB(p.DB):
-		g.tree(p.DB-wire.Databases, wire.PageTree(p.Key)).pages += change
+	case codec.IsPageDB(p.DB):
+		g.tree(p.DB-wire.Databases, codec.PageTree(p.Key)).pages += change
 	case p.Tree != 0:
 		t := g.tree(p.DB, p.Tree)
 		t.root += change

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -16,10 +17,10 @@ import (
 
 // treeParts returns parts that store a tree with a single page in database 0, and then its root under key.
 func treeParts(key string, number uint32, page []byte, timeout time.Duration) []entry.Part {
-	pageKey := make([]byte, wire.PageKeySize)
+	pageKey := make([]byte, codec.PageKeySize)
 	binary.BigEndian.PutUint32(pageKey, number)
 	p, root := partOf(wire.DoStore, string(pageKey), page, 0), partOf(wire.DoStore, key, []byte("root"), timeout)
-	p.DB, root.Type, root.Tree = wire.PageDB(0), wire.TypeHash, number
+	p.DB, root.Type, root.Tree = codec.PageDB(0), wire.TypeHash, number
 	return []entry.Part{p, root}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/base/scanorder"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -73,7 +74,7 @@ func TestScanAllFitsIntoOneResponse(t *testing.T) {
 		m.c.spaces[Records].index.insert(key, metadata{expiry: never, seq: uint64(i + 1)}, 0)
 	}
 	first, next, err := m.Scan(Records, 0, scanorder.All, nil, 0)
-	if err != nil || next == 0 || len(first)*(2+wire.MaxKey) > wire.MaxLaterPayload {
+	if err != nil || next == 0 || len(first)*(2+wire.MaxKey) > framing.MaxLaterPayload {
 		t.Fatalf("the first step returned %d keys, cursor %d, error %v", len(first), next, err)
 	}
 	rest, next, err := m.Scan(Records, next, scanorder.All, nil, 0)

@@ -2,7 +2,7 @@ package backup
 
 import (
 	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/internal/core/codec"
 )
 
 // A treeID identifies the pages of one large collection, which form a tree: it has the tree's number and the pages'
@@ -20,7 +20,7 @@ type omittedTrees map[treeID]bool
 // add records that r is left out, and with it the pages that r owns.
 func (o omittedTrees) add(r *Record) {
 	if number := r.Tree(); number != 0 {
-		o[treeID{wire.PageDB(r.DB), number}] = true
+		o[treeID{codec.PageDB(r.DB), number}] = true
 	}
 }
 
@@ -28,7 +28,7 @@ func (o omittedTrees) add(r *Record) {
 // page whose root was left out. It must be called for the items in order.
 func (o omittedTrees) omits(r *Record) bool {
 	if r.IsPage() {
-		return o[treeID{r.DB, wire.PageTree(r.ID)}]
+		return o[treeID{r.DB, codec.PageTree(r.ID)}]
 	}
 	staged := r.State && internalkey.IsStaging(r.ID)
 	if staged {

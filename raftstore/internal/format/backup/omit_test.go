@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -18,8 +19,8 @@ func TestStagedTreesAreOmitted(t *testing.T) {
 	const staged = internalkey.StagingPrefix + "1"
 	tree := func(db uint8, key string) []Record {
 		root := Record{State: true, DB: db, Expiry: 1, ID: []byte(key), Data: []byte("root")}
-		root.Type, root.Flags = (&wire.Record{Type: wire.TypeHash, Tree: 1}).EncodeType()
-		page := Record{State: true, DB: wire.PageDB(db), Expiry: math.MaxUint64, ID: make([]byte, wire.PageKeySize),
+		root.Type, root.Flags = codec.EncodeType(&wire.Record{Type: wire.TypeHash, Tree: 1})
+		page := Record{State: true, DB: codec.PageDB(db), Expiry: math.MaxUint64, ID: make([]byte, codec.PageKeySize),
 			Data: []byte("page")}
 		page.ID[3] = 1
 		return []Record{root, page}

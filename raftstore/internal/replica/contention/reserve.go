@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -77,7 +78,7 @@ func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
 			note(wire.DoEmpty, 0, nil)
 		case entry.Change:
 			for p := range entry.Parts(op.Data) {
-				if !wire.IsPageDB(p.DB) {
+				if !codec.IsPageDB(p.DB) {
 					note(p.Do, p.DB, p.Key)
 				}
 			}

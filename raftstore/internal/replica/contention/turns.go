@@ -29,6 +29,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
@@ -268,7 +269,7 @@ func recordsOf(ops []entry.Op, checks bool) iter.Seq2[recordName, wire.Condition
 				continue
 			}
 			for p := range entry.Parts(op.Data) {
-				namesNoRecord := p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB)
+				namesNoRecord := p.Do == wire.DoEmpty || p.Do == wire.DoPublish || codec.IsPageDB(p.DB)
 				isOmittedCheck := p.Do == wire.DoCheck && !checks && !reservation.IsMarker(string(p.Key))
 				if namesNoRecord || isOmittedCheck {
 					continue

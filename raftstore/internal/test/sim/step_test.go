@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -27,7 +28,7 @@ func (s *sim) step() {
 			n.skew.Store(int64(ahead))
 		}
 	}
-	o := lincheck.Op{Kind: wire.OpClear, Call: s.now(), Unknown: true, By: "time"}
+	o := lincheck.Op{Kind: codec.OpClear, Call: s.now(), Unknown: true, By: "time"}
 	set(time.Duration(1+s.rng.IntN(18)) * time.Hour)
 	s.history.recordGlobal(func(int) (lincheck.Op, bool) { return o, true })
 	s.later(s.slowdown*simTiming(time.Millisecond).replica.Clock+s.randomDuration(), func() { set(0) })

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
@@ -150,7 +151,7 @@ func (c *Call) xread() error {
 		}
 	}
 	start, n := len(c.Out), 0
-	r.bytesLeft = wire.MaxChange - len(parts)*wire.StateOverhead
+	r.bytesLeft = wire.MaxChange - len(parts)*codec.StateOverhead
 	for i := 0; i < len(parts) && !c.ReplyFull; i++ {
 		before := len(c.Out)
 		if err := c.readCursor(&r, &parts[i]); err != nil {

@@ -1,4 +1,4 @@
-package wire_test
+package codec_test
 
 import (
 	"reflect"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -20,7 +21,7 @@ func TestKeyspacePayloads(t *testing.T) {
 	var b []byte
 	all := []wire.Record{there, out, {}}
 	for i := range all {
-		b = wire.AppendRead(b, &all[i])
+		b = codec.AppendRead(b, &all[i])
 	}
 	if string(b) != read {
 		t.Errorf("the answer to a READ: %x, want %x", b, read)
@@ -28,21 +29,21 @@ func TestKeyspacePayloads(t *testing.T) {
 	for _, want := range all {
 		var got wire.Record
 		var err error
-		got, b, err = wire.ParseRead(b)
+		got, b, err = codec.ParseRead(b)
 		testutil.OK(t, err)
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 	}
-	b = wire.AppendScan(nil, 3, 5, 100, []byte("ab"))
+	b = codec.AppendScan(nil, 3, 5, 100, []byte("ab"))
 	if want := "\x03" + u64(5) + "\x00\x00\x00\x64ab"; string(b) != want {
 		t.Errorf("SCAN: %x, want %x", b, want)
 	}
-	if db, cursor, count, prefix, err := wire.ParseScan(b); db != 3 || cursor != 5 || count != 100 ||
+	if db, cursor, count, prefix, err := codec.ParseScan(b); db != 3 || cursor != 5 || count != 100 ||
 		string(prefix) != "ab" || err != nil {
 		t.Errorf("SCAN: %d, %d, %d, %q, %v", db, cursor, count, prefix, err)
 	}
-	if b = wire.AppendName(nil, 3, "ab"); string(b) != "\x03\x02ab" {
+	if b = codec.AppendName(nil, 3, "ab"); string(b) != "\x03\x02ab" {
 		t.Errorf("a name: %x", b)
 	}
 }
@@ -51,25 +52,25 @@ func TestKeyspacePayloads(t *testing.T) {
 // re-encoded to the same bytes.
 func FuzzKeyspace(f *testing.F) {
 	f.Add([]byte("\x03\x02ab"))
-	f.Add(wire.AppendRead(nil, &wire.Record{Version: 9, Timeout: time.Hour, Value: []byte("abc")}))
-	f.Add(wire.AppendRead(nil, &wire.Record{Version: 9, LeftOut: true}))
-	f.Add(wire.AppendOnce(nil, wire.Identity{Client: 1, Number: 7, Lowest: 5}, wire.OpChange))
+	f.Add(codec.AppendRead(nil, &wire.Record{Version: 9, Timeout: time.Hour, Value: []byte("abc")}))
+	f.Add(codec.AppendRead(nil, &wire.Record{Version: 9, LeftOut: true}))
+	f.Add(codec.AppendOnce(nil, wire.Identity{Client: 1, Number: 7, Lowest: 5}, codec.OpChange))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if db, key, rest, err := wire.ParseName(b); err == nil {
-			if again := append(wire.AppendName(nil, db, string(key)), rest...); string(again) != string(b) {
+		if db, key, rest, err := codec.ParseName(b); err == nil {
+			if again := append(codec.AppendName(nil, db, string(key)), rest...); string(again) != string(b) {
 				t.Errorf("%x was read as the name %d %x, %x", b, db, key, rest)
 			}
 		}
-		if r, rest, err := wire.ParseRead(b); err == nil && r.Timeout > 0 && r.Timeout < wire.MaxRecordTimeout {
-			if again := append(wire.AppendRead(nil, &r), rest...); string(again) != string(b) {
+		if r, rest, err := codec.ParseRead(b); err == nil && r.Timeout > 0 && r.Timeout < wire.MaxRecordTimeout {
+			if again := append(codec.AppendRead(nil, &r), rest...); string(again) != string(b) {
 				t.Errorf("%x was read as %+v, %x", b, r, rest)
 			}
 		}
-		if id, op, rest, err := wire.ParseOnce(b); err == nil {
-			if again := append(wire.AppendOnce(nil, id, op), rest...); string(again) != string(b) {
+		if id, op, rest, err := codec.ParseOnce(b); err == nil {
+			if again := append(codec.AppendOnce(nil, id, op), rest...); string(again) != string(b) {
 				t.Errorf("%x was read as %+v, %v, %x", b, id, op, rest)
 			}
 		}
-		_, _, _, _, _ = wire.ParseScan(b)
+		_, _, _, _, _ = codec.ParseScan(b)
 	})
 }

@@ -1,4 +1,4 @@
-package wire_test
+package codec_test
 
 import (
 	"math/rand/v2"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -36,13 +37,13 @@ func TestParts(t *testing.T) {
 		var b []byte
 		for range 1 + r.IntN(5) {
 			p := randomPart(r)
-			testutil.OK(t, p.Check())
-			parts, b = append(parts, p), wire.AppendPart(b, &p)
+			testutil.OK(t, codec.CheckPart(&p))
+			parts, b = append(parts, p), codec.AppendPart(b, &p)
 		}
 		var ends []int
 		rest := b
 		for _, want := range parts {
-			got, after, err := wire.ParsePart(rest, 0)
+			got, after, err := codec.ParsePart(rest, 0)
 			testutil.OK(t, err)
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("got %+v, want %+v", got, want)
@@ -57,7 +58,7 @@ func TestParts(t *testing.T) {
 		if len(ends) > 1 {
 			begin = ends[len(ends)-2]
 		}
-		if _, _, err := wire.ParsePart(b[begin:begin+r.IntN(len(b)-begin)], 0); err == nil {
+		if _, _, err := codec.ParsePart(b[begin:begin+r.IntN(len(b)-begin)], 0); err == nil {
 			t.Fatal("a part that is cut off was read")
 		}
 	}
@@ -76,7 +77,7 @@ func TestPartsOutOfRange(t *testing.T) {
 		"a timeout of 200 years":  store(wire.Record{Timeout: 2 * wire.MaxRecordTimeout}),
 		"a value over the bounds": store(wire.Record{Value: make([]byte, wire.MaxLongValue+1)}),
 	} {
-		if p.Check() == nil {
+		if codec.CheckPart(&p) == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}

@@ -1,6 +1,10 @@
-package wire
+package codec
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/distcache/distcache/wire"
+)
 
 // WhomToAsk is a reserved session ID with which a client asks for a routing hint: would another server, usually the
 // cluster's leader, respond faster?
@@ -20,14 +24,14 @@ const guideSize = 1 + 8 + 8
 
 // AppendGuide appends the payload of the response to [WhomToAsk] to dst.
 func AppendGuide(dst []byte, g Guide) []byte {
-	dst = binary.BigEndian.AppendUint64(append(dst, byte(NotOK)), g.Self)
+	dst = binary.BigEndian.AppendUint64(append(dst, byte(wire.NotOK)), g.Self)
 	return binary.BigEndian.AppendUint64(dst, g.Better)
 }
 
 // ParseGuide parses the response to [WhomToAsk]. ok is false if the response contains no Guide. Trailing bytes are
 // ignored, so that later versions can extend the response.
 func ParseGuide(payload []byte) (g Guide, ok bool) {
-	if len(payload) < guideSize || Status(payload[0]) != NotOK {
+	if len(payload) < guideSize || wire.Status(payload[0]) != wire.NotOK {
 		return g, false
 	}
 	return Guide{Self: binary.BigEndian.Uint64(payload[1:]), Better: binary.BigEndian.Uint64(payload[9:])}, true

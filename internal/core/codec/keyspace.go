@@ -1,8 +1,11 @@
-package wire
+package codec
 
 import (
 	"encoding/binary"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/wire"
 )
 
 // The keyspace operations work on several records at a time, in any database and of any type.
@@ -19,22 +22,18 @@ import (
 //	COUNT   empty                                    per database: u64 records, u64 records with an expiry,
 //	                                                 u64 their mean remaining TTL in ms
 //
-// A key length of 255 is followed by the real length as a u16. See [MaxWideKey] and [ScanWide] for such keys.
+// A key length of 255 is followed by the real length as a u16. See [wire.MaxWideKey] and [ScanWide] for such keys.
 //
 // These operations are not ordered with respect to other requests in flight on the same connection.
 //
 // A SCAN with the count 2^31-1 returns up to 4 MiB of keys, read atomically. Package internal/core/virtualkey describes
 // the reserved key through which READ and CHANGE access the version of a database's set of keys.
 const (
-	OpRead Op = Op(ClassState)<<8 + StateOps + iota
+	OpRead wire.Op = wire.Op(wire.ClassState)<<8 + StateOps + iota
 	OpChange
 	OpScan
 	OpCount
 )
-
-// MaxLaterPayload is the maximum payload size, in bytes, of the extended operations: [OpRead] and all operations with a
-// higher number.
-const MaxLaterPayload = MaxChange + 64<<10
 
 // AppendName appends a one-byte number, the length of key, and key to dst. The meaning of the number depends on the
 // message: it is a database number or a record type.
@@ -46,7 +45,7 @@ func AppendName[K string | []byte](dst []byte, number uint8, key K) []byte {
 // number or record type), its key, and the remaining bytes.
 func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
 	if len(b) == 0 {
-		return 0, nil, nil, ErrState
+		return 0, nil, nil, framing.ErrState
 	}
 	if key, rest, err = parseKey(b[1:]); err != nil {
 		return 0, nil, nil, err
@@ -59,7 +58,7 @@ func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
 const expiryPrefix = 3
 
 // AppendRead appends r, encoded as one entry of a READ response, to dst. A record with version 0 is encoded as absent.
-func AppendRead(dst []byte, r *Record) []byte {
+func AppendRead(dst []byte, r *wire.Record) []byte {
 	presence := byte(1)
 	switch {
 	case r.Version == 0:
@@ -70,7 +69,7 @@ func AppendRead(dst []byte, r *Record) []byte {
 	if r.ExpiresAt != 0 {
 		dst = binary.BigEndian.AppendUint64(append(dst, expiryPrefix), uint64(r.ExpiresAt))
 	}
-	t, flags := r.EncodeType()
+	t, flags := EncodeType(r)
 	dst = binary.BigEndian.AppendUint64(append(dst, presence, byte(t)), r.Version)
 	dst = binary.BigEndian.AppendUint64(dst, encodeTTL(r.Timeout))
 	dst = binary.BigEndian.AppendUint32(dst, flags)
@@ -80,7 +79,7 @@ func AppendRead(dst []byte, r *Record) []byte {
 
 // ParseRead decodes the first record in b, the body of a READ response, and returns the remaining bytes. The record's
 // value aliases b.
-func ParseRead(b []byte) (r Record, rest []byte, err error) {
+func ParseRead(b []byte) (r wire.Record, rest []byte, err error) {
 	const fixed = 1 + 1 + 8 + 8 + 4 + 4
 	switch {
 	case len(b) > 0 && b[0] == 0:
@@ -89,16 +88,16 @@ func ParseRead(b []byte) (r Record, rest []byte, err error) {
 		r.ExpiresAt, b = int64(binary.BigEndian.Uint64(b[1:])), b[1+8:]
 	}
 	if len(b) < fixed || b[0] == 0 || b[0] > 2 {
-		return Record{}, nil, ErrState
+		return wire.Record{}, nil, framing.ErrState
 	}
 	r.LeftOut = b[0] == 2
 	r.Version = binary.BigEndian.Uint64(b[2:])
 	r.Timeout = decodeTTL(binary.BigEndian.Uint64(b[10:]))
-	r.DecodeType(Type(b[1]), binary.BigEndian.Uint32(b[18:]))
+	DecodeType(&r, wire.Type(b[1]), binary.BigEndian.Uint32(b[18:]))
 	n := uint64(binary.BigEndian.Uint32(b[22:]))
 	b = b[fixed:]
 	if r.Version == 0 || uint64(len(b)) < n {
-		return Record{}, nil, ErrState
+		return wire.Record{}, nil, framing.ErrState
 	}
 	r.Value = b[:n:n]
 	return r, b[n:], nil
@@ -114,7 +113,7 @@ func AppendScan(dst []byte, db uint8, cursor uint64, count uint32, prefix []byte
 func ParseScan(b []byte) (db uint8, cursor uint64, count uint32, prefix []byte, err error) {
 	const fixed = 1 + 8 + 4
 	if len(b) < fixed {
-		return 0, 0, 0, nil, ErrState
+		return 0, 0, 0, nil, framing.ErrState
 	}
 	return b[0], binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint32(b[9:]), b[fixed:], nil
 }
@@ -133,5 +132,5 @@ func decodeTTL(ms uint64) time.Duration {
 	if ms == noExpiry {
 		return 0
 	}
-	return time.Duration(min(ms, uint64(MaxRecordTimeout/time.Millisecond))) * time.Millisecond
+	return time.Duration(min(ms, uint64(wire.MaxRecordTimeout/time.Millisecond))) * time.Millisecond
 }

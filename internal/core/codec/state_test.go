@@ -1,4 +1,4 @@
-package wire_test
+package codec_test
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -28,54 +30,54 @@ func TestStatePayloads(t *testing.T) {
 		name, want string
 		got        []byte
 	}{
-		{"LOAD", "\x01k1", wire.AppendLoad(nil, key, true)},
-		{"LOAD without the value", "\x00k1", wire.AppendLoad(nil, key, false)},
+		{"LOAD", "\x01k1", codec.AppendLoad(nil, key, true)},
+		{"LOAD without the value", "\x00k1", codec.AppendLoad(nil, key, false)},
 		{"STORE", "\x03" + u64(9) + u64(1500) + "\x00\x00\x00\x07\x02k1abc",
-			append(wire.AppendStore(nil, key, &rec, cond), rec.Value...)},
+			append(codec.AppendStore(nil, key, &rec, cond), rec.Value...)},
 		{"STORE that keeps the expiry", "\x83" + u64(9) + u64(1500) + "\x00\x00\x00\x07\x02k1",
-			wire.AppendStore(nil, key, &kept, cond)},
-		{"ERASE", "\x03" + u64(9) + "k1", wire.AppendErase(nil, key, cond)},
+			codec.AppendStore(nil, key, &kept, cond)},
+		{"ERASE", "\x03" + u64(9) + "k1", codec.AppendErase(nil, key, cond)},
 		{"loaded", "\x00" + u64(9) + u64(1500) + "\x00\x00\x00\x07abc", loadResponse(&found)},
 		{"loaded, no expiry", "\x00" + u64(9) + strings.Repeat("\xff", 8) + "\x00\x00\x00\x07abc",
 			loadResponse(&forever)},
-		{"stored", "\x00" + u64(9), wire.AppendStored(nil, 9)},
+		{"stored", "\x00" + u64(9), codec.AppendStored(nil, 9)},
 	} {
 		if string(c.got) != c.want {
 			t.Errorf("%s: %x, want %x", c.name, c.got, c.want)
 		}
 	}
 
-	if k, value, err := wire.ParseLoad(wire.AppendLoad(nil, key, true)); string(k) != "k1" || !value || err != nil {
+	if k, value, err := codec.ParseLoad(codec.AppendLoad(nil, key, true)); string(k) != "k1" || !value || err != nil {
 		t.Errorf("LOAD: %q, %v, %v", k, value, err)
 	}
-	k, r, c, err := wire.ParseStore(append(wire.AppendStore(nil, key, &rec, cond), rec.Value...))
+	k, r, c, err := codec.ParseStore(append(codec.AppendStore(nil, key, &rec, cond), rec.Value...))
 	if string(k) != "k1" || !reflect.DeepEqual(r, rec) || c != cond || err != nil {
 		t.Errorf("STORE: %q, %+v, %+v, %v", k, r, c, err)
 	}
-	if k, c, err := wire.ParseErase(wire.AppendErase(nil, key, cond)); string(k) != "k1" || c != cond || err != nil {
+	if k, c, err := codec.ParseErase(codec.AppendErase(nil, key, cond)); string(k) != "k1" || c != cond || err != nil {
 		t.Errorf("ERASE: %q, %+v, %v", k, c, err)
 	}
 	for _, want := range []wire.Record{found, forever} {
-		if r, err := wire.ParseLoaded(loadResponse(&want)); !reflect.DeepEqual(r, want) || err != nil {
+		if r, err := codec.ParseLoaded(loadResponse(&want)); !reflect.DeepEqual(r, want) || err != nil {
 			t.Errorf("loaded: %+v, %v, want %+v", r, err, want)
 		}
 	}
-	if v, err := wire.ParseStored(wire.AppendStored(nil, 9)); v != 9 || err != nil {
+	if v, err := codec.ParseStored(codec.AppendStored(nil, 9)); v != 9 || err != nil {
 		t.Errorf("stored: %d, %v", v, err)
 	}
 }
 
-func loadResponse(r *wire.Record) []byte { return append(wire.AppendLoaded(nil, r), r.Value...) }
+func loadResponse(r *wire.Record) []byte { return append(codec.AppendLoaded(nil, r), r.Value...) }
 
 func u64(x uint64) string { return string(binary.BigEndian.AppendUint64(nil, x)) }
 
 func TestStateRefused(t *testing.T) {
 	store := func(key string, r wire.Record) []byte {
-		return append(wire.AppendStore(nil, []byte(key), &r, wire.Condition{}), r.Value...)
+		return append(codec.AppendStore(nil, []byte(key), &r, wire.Condition{}), r.Value...)
 	}
-	parseStore := func(b []byte) error { _, _, _, err := wire.ParseStore(b); return err }
-	parseLoad := func(b []byte) error { _, _, err := wire.ParseLoad(b); return err }
-	parseErase := func(b []byte) error { _, _, err := wire.ParseErase(b); return err }
+	parseStore := func(b []byte) error { _, _, _, err := codec.ParseStore(b); return err }
+	parseLoad := func(b []byte) error { _, _, err := codec.ParseLoad(b); return err }
+	parseErase := func(b []byte) error { _, _, err := codec.ParseErase(b); return err }
 	long := strings.Repeat("k", wire.MaxKey+1)
 	for _, c := range []struct {
 		name  string
@@ -83,28 +85,28 @@ func TestStateRefused(t *testing.T) {
 		b     []byte
 		want  error
 	}{
-		{"nothing", parseStore, nil, wire.ErrState},
-		{"an unknown condition", parseStore, append([]byte{4}, store("k", wire.Record{})[1:]...), wire.ErrState},
-		{"a key longer than the payload", parseStore, append(store("", wire.Record{})[:21], 9, 'k'), wire.ErrState},
+		{"nothing", parseStore, nil, framing.ErrState},
+		{"an unknown condition", parseStore, append([]byte{4}, store("k", wire.Record{})[1:]...), framing.ErrState},
+		{"a key longer than the payload", parseStore, append(store("", wire.Record{})[:21], 9, 'k'), framing.ErrState},
 		{"no key", parseStore, store("", wire.Record{}), wire.IDRange},
 		{"a long key", parseStore, store(long, wire.Record{}), wire.IDRange},
 		{"a long timeout", parseStore, store("k", wire.Record{Timeout: wire.MaxRecordTimeout + 1}), wire.TimeoutRange},
 		{"a long value", parseStore, store("k", wire.Record{Value: make([]byte, wire.MaxValue+1)}), wire.DataRange},
 		{"the longest value", parseStore, store("k", wire.Record{Value: make([]byte, wire.MaxValue)}), nil},
-		{"nothing", parseLoad, nil, wire.ErrState},
-		{"an unknown what", parseLoad, []byte("\x02k"), wire.ErrState},
+		{"nothing", parseLoad, nil, framing.ErrState},
+		{"an unknown what", parseLoad, []byte("\x02k"), framing.ErrState},
 		{"no key", parseLoad, []byte{1}, wire.IDRange},
-		{"nothing", parseErase, nil, wire.ErrState},
-		{"a long key", parseErase, wire.AppendErase(nil, []byte(long), wire.Condition{}), wire.IDRange},
+		{"nothing", parseErase, nil, framing.ErrState},
+		{"a long key", parseErase, codec.AppendErase(nil, []byte(long), wire.Condition{}), wire.IDRange},
 	} {
 		if err := c.parse(c.b); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
 	}
-	if _, err := wire.ParseLoaded(nil); err != wire.Disconnected {
+	if _, err := codec.ParseLoaded(nil); err != wire.Disconnected {
 		t.Errorf("an empty answer: %v", err)
 	}
-	if _, err := wire.ParseStored([]byte{byte(wire.OtherVersion)}); err != wire.OtherVersion {
+	if _, err := codec.ParseStored([]byte{byte(wire.OtherVersion)}); err != wire.OtherVersion {
 		t.Errorf("another version: %v", err)
 	}
 }
@@ -112,8 +114,8 @@ func TestStateRefused(t *testing.T) {
 // TestStateMessages checks a connection that allows both session and record operations. Each of the two classes must
 // have its own payload limit, and the frames of one message must not mix classes.
 func TestStateMessages(t *testing.T) {
-	large := wire.Message{UID: 1, Op: wire.OpStore,
-		Payload: bytes.Repeat([]byte{'v'}, wire.MaxStatePayload)}
+	large := wire.Message{UID: 1, Op: codec.OpStore,
+		Payload: bytes.Repeat([]byte{'v'}, framing.MaxStatePayload)}
 	rules := wire.Requests.WithState()
 	var m wire.Message
 	b := wire.AppendMessage(nil, &large)
@@ -125,16 +127,16 @@ func TestStateMessages(t *testing.T) {
 		t.Errorf("Read: %v", err)
 	}
 	large.Payload = large.Payload[:1]
-	if _, err := wire.Requests.Parse(&m, wire.AppendMessage(nil, &large)); err != wire.ErrClass {
+	if _, err := wire.Requests.Parse(&m, wire.AppendMessage(nil, &large)); err != framing.ErrClass {
 		t.Errorf("without shared state: %v", err)
 	}
 	session := wire.Message{Op: wire.OpAdd, Payload: make([]byte, wire.MaxPayload+1)}
-	if _, err := rules.Parse(&m, wire.AppendMessage(nil, &session)); err != wire.ErrTooLong {
+	if _, err := rules.Parse(&m, wire.AppendMessage(nil, &session)); err != framing.ErrTooLong {
 		t.Errorf("an ADD that is too long: %v", err)
 	}
-	first := wire.AppendMessage(nil, &wire.Message{Payload: make([]byte, wire.MaxFrameData+1)})
-	first[wire.HeaderSize+wire.MaxFrameData+9] = byte(wire.ClassState)
-	if _, err := rules.Parse(&m, first); err != wire.ErrMixed {
+	first := wire.AppendMessage(nil, &wire.Message{Payload: make([]byte, framing.MaxFrameData+1)})
+	first[framing.HeaderSize+framing.MaxFrameData+9] = byte(wire.ClassState)
+	if _, err := rules.Parse(&m, first); err != framing.ErrMixed {
 		t.Errorf("a message of two classes: %v", err)
 	}
 }

@@ -1,10 +1,15 @@
-package wire
+package codec
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/wire"
+)
 
 // REGISTER and ONCE make writes safe to retry. A client that loses its connection does not know whether its last writes
-// took effect. If it wrapped each write in a ONCE with a request ID (an [Identity]), it can resend the write to any
-// server of the cluster. The cluster executes the write at most once and repeats the original response. This is the
+// took effect. If it wrapped each write in a ONCE with a request ID (an [wire.Identity]), it can resend the write to
+// any server of the cluster. The cluster executes the write at most once and repeats the original response. This is the
 // client session mechanism of the Raft thesis, section 6.3.
 //
 //	op        request                                                 response
@@ -15,38 +20,15 @@ import "encoding/binary"
 //
 // A server without durable storage refuses REGISTER.
 const (
-	OpRegister = Op(ClassState)<<8 + 8
-	OpOnce     = Op(ClassState)<<8 + 9
+	OpRegister = wire.Op(wire.ClassState)<<8 + 8
+	OpOnce     = wire.Op(wire.ClassState)<<8 + 9
 )
-
-// With these writes, which exist only inside a ONCE, a proxy has the leader execute Redis commands. Their payloads are
-// internal to this module.
-const (
-	opExecute = OpWatch + 1
-	opSettle  = OpWatch + 2
-)
-
-// With these operations, a proxy confirms a read with a follower. Package internal/core/witness defines their payloads.
-const (
-	opTerm   = OpWatch + 3
-	opProven = OpWatch + 4
-)
-
-// An Identity is the request ID of a write. The server uses it to detect retries. The zero Identity means that the
-// write has no request ID.
-type Identity struct {
-	Client uint64 // client ID returned by REGISTER; anyone who knows it can act as this client
-	Number uint64 // sequence number of the write; unique per client, increasing from 1
-	// Lowest is the lowest sequence number that the client still has in flight. The client will not retry older writes,
-	// so the server may discard their saved results.
-	Lowest uint64
-}
 
 // OnceOverhead is the number of bytes in a ONCE payload that precede the payload of the wrapped write.
 const OnceOverhead = 8 + 8 + 4 + 2
 
 // AppendOnce appends the fixed part of a ONCE payload to dst. The caller then appends the payload of the wrapped write.
-func AppendOnce(dst []byte, id Identity, write Op) []byte {
+func AppendOnce(dst []byte, id wire.Identity, write wire.Op) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, id.Client)
 	dst = binary.BigEndian.AppendUint64(dst, id.Number)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(id.Number-id.Lowest))
@@ -55,17 +37,17 @@ func AppendOnce(dst []byte, id Identity, write Op) []byte {
 
 // ParseOnce decodes the payload of a ONCE request into the request ID and the wrapped write. The returned payload
 // aliases b.
-func ParseOnce(b []byte) (id Identity, write Op, payload []byte, err error) {
+func ParseOnce(b []byte) (id wire.Identity, write wire.Op, payload []byte, err error) {
 	if len(b) < OnceOverhead {
-		return id, 0, nil, ErrState
+		return id, 0, nil, framing.ErrState
 	}
 	id.Client, id.Number = binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
 	before := uint64(binary.BigEndian.Uint32(b[16:]))
 	if id.Client == 0 || before >= id.Number {
-		return Identity{}, 0, nil, ErrState
+		return wire.Identity{}, 0, nil, framing.ErrState
 	}
 	id.Lowest = id.Number - before
-	return id, Op(binary.BigEndian.Uint16(b[20:])), b[OnceOverhead:], nil
+	return id, wire.Op(binary.BigEndian.Uint16(b[20:])), b[OnceOverhead:], nil
 }
 
 // ParseRegistered decodes the response to a REGISTER request and returns the new client ID.
