@@ -55,8 +55,8 @@ func (p *pageCache) wantAll() { p.client.Want(strings.Join(p.values, "") + "END\
 // gets returns how many keys the server's statistics count with the given status.
 func (p *pageCache) gets(want wire.Status) (total uint64) {
 	stats := p.server.Stats()
-	stats.Each(func(c memcache.Command, status wire.Status, n uint64) {
-		if c == memcache.Get && status == want {
+	stats.Each(func(c string, status wire.Status, n uint64) {
+		if c == "get" && status == want {
 			total += n
 		}
 	})

@@ -29,6 +29,6 @@ func (o *op) flush(ctx context.Context) error {
 func (o *op) reportRefusedFlush() {
 	remedy := fmt.Sprintf("dc_admin limit %d -allow-flush", o.db)
 	o.s.refusalLog.WarnOf(remedy, "flush_all refused; to allow it, run: "+remedy+dblimit.MemoryFlushRemedy)
-	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.FlushForbidden, Command: Flush.String(), DB: o.db}, 1)
+	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.FlushForbidden, Command: cmdFlush.String(), DB: o.db}, 1)
 	serve.CountRefusal(o.s.Server)
 }

@@ -11,7 +11,7 @@ import (
 // MayAdd implements [keyspace.Command].
 func (o *op) MayAdd() bool {
 	switch o.command {
-	case Get, GetAndTouch, Touch, Delete:
+	case cmdGet, cmdGetAndTouch, cmdTouch, cmdDelete:
 		return o.create
 	}
 	return true

@@ -3,7 +3,6 @@ package frontend
 import (
 	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/resp"
 )
 
@@ -20,9 +19,7 @@ func (s *Servers) collect(out metrics.Out) {
 	if s.memcached != nil {
 		stats := s.memcached.Stats()
 		out.Listener("frontend_", &stats.Stats, "protocol", "memcached")
-		stats.Each(func(c memcache.Command, status wire.Status, n uint64) {
-			count("memcached", c.String(), status, n)
-		})
+		stats.Each(func(c string, status wire.Status, n uint64) { count("memcached", c, status, n) })
 	}
 	if s.redis != nil {
 		stats := s.redis.Stats()

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,7 +66,7 @@ func (l *Latency) Observe(op wire.Op, _ wire.Status, took time.Duration) {
 
 // Observe registers a latency histogram for the named protocol, such as "redis". It returns the callback through which
 // that protocol's server reports each command's duration.
-func Observe[Command any](reg prometheus.Registerer, protocol string) func(Command, wire.Status, time.Duration) {
+func Observe(reg prometheus.Registerer, protocol string) func(string, wire.Status, time.Duration) {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "distcache_frontend_request_duration_seconds",
 		Help: "Duration of Redis, memcached and stunnel requests, excluding the time that blocking commands wait " +
@@ -77,10 +76,10 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 	})
 	s := new(slowest)
 	reg.MustRegister(h, s.collector(protocol))
-	return func(c Command, _ wire.Status, took time.Duration) {
+	return func(command string, _ wire.Status, took time.Duration) {
 		h.Observe(took.Seconds())
 		if s.exceeds(took) {
-			s.record(fmt.Sprint(c), took)
+			s.record(command, took)
 		}
 	}
 }

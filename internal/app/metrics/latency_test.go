@@ -21,7 +21,7 @@ func BenchmarkObserve(b *testing.B) {
 // is slower than every other request since the last Prometheus scrape.
 func TestSlowest(t *testing.T) {
 	reg := New()
-	observe := Observe[string](reg, "redis")
+	observe := Observe(reg, "redis")
 	seen := func() map[string]float64 {
 		found := map[string]float64{}
 		for _, one := range (&Sampler{reg: reg, callers: func(func(string, uint64)) {}}).takeSample().slow {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
@@ -56,9 +57,9 @@ func TestEveryMemcachedCommandHasACase(t *testing.T) {
 	l := testutil.Listen(t, "unix")
 	testutil.Serve(t, l, s)
 	var commands []string
-	for c := memcache.Get; c.String() != "unknown"; c++ {
-		commands = append(commands, c.String())
-	}
+	stats := s.Stats()
+	stats.Each(func(command string, _ wire.Status, _ uint64) { commands = append(commands, command) })
+	commands = slices.Compact(commands)
 	for letter := 'a'; letter <= 'z'; letter++ {
 		name, text := "m"+string(letter), fronttest.Dial(t, l.Addr().String())
 		if text.Send(name + "\r\n"); text.Line() != "ERROR" && name != "mn" {
