@@ -16,14 +16,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/client"
 )
 
 // A slowCluster is a three-node cluster under light load, in which a test can slow down a disk, a CPU or the network.
 type slowCluster struct {
-	nodes []*procs.Server
+	nodes []*daemons.Server
 	disk  *atomic.Bool  // While disk is true, the disk of the cluster's first node is slowed down.
 	delay *atomic.Int64 // one-way latency between nodes, in nanoseconds
 	group string        // group is the path of the cgroup that limits the CPU time of the cluster's first node.
@@ -41,7 +41,7 @@ func newSlowCluster(t *testing.T) *slowCluster {
 	dir, slow := testutil.SlowDisk(t, 400<<20, 120*time.Millisecond)
 	c.disk = slow
 	program := []string{filepath.Join(bin, "dc_server")}
-	c.nodes, err = procs.NewCluster(procs.Config{Program: program, Dir: t.TempDir()}, 3)
+	c.nodes, err = daemons.NewCluster(daemons.Config{Program: program, Dir: t.TempDir()}, 3)
 	testutil.OK(t, err)
 	c.nodes[0].Dir = filepath.Join(dir, "data")
 	var members, reached []string
@@ -56,7 +56,7 @@ func newSlowCluster(t *testing.T) *slowCluster {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	_, err = procs.Start(ctx, c.nodes)
+	_, err = daemons.Start(ctx, c.nodes)
 	testutil.OK(t, err)
 	pid := strconv.Itoa(c.nodes[0].Pid())
 	testutil.OK(t, os.WriteFile(filepath.Join(c.group, "cgroup.procs"), []byte(pid), 0o644))
@@ -122,7 +122,7 @@ func (c *slowCluster) copyDelayed(to, from net.Conn) {
 
 // startLoad starts the given number of clients, which keep adding sessions to node n until stop is called. The clients
 // connect from the given local IP address, and pause for the given duration between requests.
-func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause time.Duration) (stop func()) {
+func startLoad(t *testing.T, n *daemons.Server, from string, clients int, pause time.Duration) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -151,11 +151,11 @@ func TestTopNamesTheCause(t *testing.T) {
 	}
 	c := newSlowCluster(t)
 	first := c.nodes[0]
-	leads := func(n *procs.Server) {
+	leads := func(n *daemons.Server) {
 		testutil.Until(t, func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
-			if l, err := procs.Leader(ctx, c.nodes); err != nil || l == n {
+			if l, err := daemons.Leader(ctx, c.nodes); err != nil || l == n {
 				return err
 			}
 			return errors.Join(errors.New("the node is not the leader yet"), n.Admin().Transfer(ctx, n.Name))
@@ -169,7 +169,7 @@ func TestTopNamesTheCause(t *testing.T) {
 	// different resources, or a case could pass on the effect of its predecessor.
 	for _, one := range []struct {
 		name, says string
-		leader     *procs.Server
+		leader     *daemons.Server
 		begin, end func()
 	}{
 		{"a follower's disk", `^n1: slow disk: an fsync takes \d+ms; writes can still commit on n\d and n\d`,

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -19,13 +19,13 @@ import (
 
 // newCluster starts a cluster of three dc_server processes. If flags is not nil, it supplies extra flags for each
 // server.
-func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []string) procs.Cluster {
+func newCluster(t *testing.T, ctx context.Context, flags func(*daemons.Server) []string) daemons.Cluster {
 	t.Helper()
 	dir := t.TempDir()
 	bin, err := testutil.Programs(dir, "dc_server")
 	testutil.OK(t, err)
 	program := []string{filepath.Join(bin, "dc_server")}
-	servers, err := procs.NewCluster(procs.Config{Program: program, Dir: dir}, 3, "-timeout", "50s")
+	servers, err := daemons.NewCluster(daemons.Config{Program: program, Dir: dir}, 3, "-timeout", "50s")
 	testutil.OK(t, err)
 	for _, s := range servers {
 		if flags != nil {
@@ -33,14 +33,14 @@ func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []s
 		}
 	}
 	servers.KillOnCleanup(t)
-	_, err = procs.Start(ctx, servers)
+	_, err = daemons.Start(ctx, servers)
 	testutil.OK(t, err)
 	return servers
 }
 
-func leader(t *testing.T, ctx context.Context, servers procs.Cluster) *procs.Server {
+func leader(t *testing.T, ctx context.Context, servers daemons.Cluster) *daemons.Server {
 	t.Helper()
-	l, err := procs.Leader(ctx, servers)
+	l, err := daemons.Leader(ctx, servers)
 	testutil.OK(t, err)
 	return l
 }
@@ -146,11 +146,11 @@ func (s *workload) waitForProgress() {
 // A farm is a three-node cluster with a dc_client proxy in front of it.
 type farm struct {
 	t       *testing.T
-	servers procs.Cluster
+	servers daemons.Cluster
 	path    string // path of the proxy's Unix socket
 	admin   string
 	// The field used is the server that the proxy was sending requests to at the latest call of farm.allReady.
-	used *procs.Server
+	used *daemons.Server
 }
 
 func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
@@ -244,7 +244,7 @@ func TestAllNodesRestart(t *testing.T) {
 		}
 		go func() { results <- put() }()
 	}
-	_, err = procs.Start(ctx, f.servers)
+	_, err = daemons.Start(ctx, f.servers)
 	testutil.OK(t, err)
 	for range f.servers {
 		testutil.OK(t, <-results)
@@ -273,14 +273,14 @@ func TestCluster(t *testing.T) {
 	load := startWorkload(t, ctx, f.path)
 	for _, step := range []struct {
 		what string
-		who  func() *procs.Server
-		hit  func(*procs.Server)
+		who  func() *daemons.Server
+		hit  func(*daemons.Server)
 	}{
-		{"the server in use is killed", func() *procs.Server { return f.used }, (*procs.Server).Kill},
-		{"the server in use is frozen", func() *procs.Server { return f.used },
-			func(s *procs.Server) { _ = s.Signal(syscall.SIGSTOP) }},
-		{"the leader is killed", func() *procs.Server { return leader(t, ctx, f.servers) }, (*procs.Server).Kill},
-		{"the server in use is stopped", func() *procs.Server { return f.used }, func(s *procs.Server) {
+		{"the server in use is killed", func() *daemons.Server { return f.used }, (*daemons.Server).Kill},
+		{"the server in use is frozen", func() *daemons.Server { return f.used },
+			func(s *daemons.Server) { _ = s.Signal(syscall.SIGSTOP) }},
+		{"the leader is killed", func() *daemons.Server { return leader(t, ctx, f.servers) }, (*daemons.Server).Kill},
+		{"the server in use is stopped", func() *daemons.Server { return f.used }, func(s *daemons.Server) {
 			if err := s.Stop(); err != nil {
 				t.Error(err)
 			}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -115,7 +115,7 @@ func TestSharedState(t *testing.T) {
 		}
 		return flags
 	}
-	servers := newCluster(t, ctx, func(s *procs.Server) []string { return flags(s.Name) })
+	servers := newCluster(t, ctx, func(s *daemons.Server) []string { return flags(s.Name) })
 	proxy := flags("proxy")
 	for _, s := range servers {
 		proxy = append(proxy, "-server", s.Listen.String())

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -17,7 +17,7 @@ func TestCleanup(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	servers := newCluster(t, ctx, processConfig(t), 5, "-timeout", longTimeout, "-cleanup", "5s")
-	add := func(s *procs.Server, id string) {
+	add := func(s *daemons.Server, id string) {
 		t.Helper()
 		c := connect(t, s)
 		testutil.OK(t, retryDisconnected(func() error { return c.Add(ctx, []byte(id), []byte("hello"), time.Hour) }))

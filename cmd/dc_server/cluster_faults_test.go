@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -21,7 +21,7 @@ import (
 )
 
 // connect returns a client for s with a generous request timeout. The client is closed when the test ends.
-func connect(t *testing.T, s *procs.Server) *client.Client {
+func connect(t *testing.T, s *daemons.Server) *client.Client {
 	t.Helper()
 	c, err := client.New(s.Listen.String(), client.WithTimeout(testutil.Timeout))
 	testutil.OK(t, err)
@@ -33,13 +33,13 @@ func connect(t *testing.T, s *procs.Server) *client.Client {
 const longTimeout = "60s"
 
 // startSingle starts a standalone node with a peer port, and waits until it has become the leader.
-func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
+func startSingle(t *testing.T, ctx context.Context, name string) *daemons.Server {
 	t.Helper()
-	s, err := procs.NewServer(processConfig(t), name)
+	s, err := daemons.NewServer(processConfig(t), name)
 	testutil.OK(t, err)
 	// A new node waits for one heartbeat timeout before it starts a cluster, so its first start uses the default.
 	s.Flags("-peer", s.Peer)
-	startAll(t, procs.Cluster{s})
+	startAll(t, daemons.Cluster{s})
 	waitLeader(t, ctx, s)
 	testutil.OK(t, s.Stop())
 	s.Flags(stableFlags("-peer", s.Peer, "-timeout", longTimeout)...)
@@ -60,7 +60,7 @@ func retryDisconnected(ask func() error) error {
 
 // addMany concurrently adds n sessions with the IDs id0, id1, and so on. Their TTLs are spread over a day, so that
 // the sessions expire in the order of their IDs even if a request is delayed.
-func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []byte) {
+func addMany(t *testing.T, ctx context.Context, s *daemons.Server, n int, data []byte) {
 	t.Helper()
 	c := connect(t, s)
 	var all errgroup.Group
@@ -82,16 +82,16 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 }
 
 // waitLeader waits until all running servers know a leader, and returns the leader.
-func waitLeader(t *testing.T, ctx context.Context, servers ...*procs.Server) *procs.Server {
+func waitLeader(t *testing.T, ctx context.Context, servers ...*daemons.Server) *daemons.Server {
 	t.Helper()
-	leader, err := procs.Leader(ctx, servers)
+	leader, err := daemons.Leader(ctx, servers)
 	testutil.OK(t, err)
 	return leader
 }
 
 // wantExit waits for the server s to exit by itself. It checks that s exits with the given status, that its final error
 // message contains the given text, and that it printed no stack trace.
-func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, part string) {
+func wantExit(t *testing.T, ctx context.Context, s *daemons.Server, status int, part string) {
 	t.Helper()
 	code, err := s.Wait(ctx)
 	if err != nil {
@@ -184,7 +184,7 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 				left = servers[1]
 			}
 		}
-		var back *procs.Server
+		var back *daemons.Server
 		for _, s := range servers {
 			if s != left {
 				s.Kill()
@@ -276,7 +276,7 @@ func TestKillDuringJoin(t *testing.T) {
 }
 
 // waitSettled waits until s is a voter, knows the leader and has caught up with it. It returns the status of s.
-func waitSettled(t *testing.T, ctx context.Context, s *procs.Server) raftstore.Status {
+func waitSettled(t *testing.T, ctx context.Context, s *daemons.Server) raftstore.Status {
 	t.Helper()
 	c := connect(t, s)
 	var st raftstore.Status

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -15,7 +15,7 @@ var compactCrashes = testutil.Times(3, 6)
 
 // compactContinuously sends compaction requests to every server in a loop, ignoring failures. The returned function
 // waits until at least n compactions have succeeded in total, and then stops the loops.
-func compactContinuously(t *testing.T, ctx context.Context, servers procs.Cluster) (stop func(n int)) {
+func compactContinuously(t *testing.T, ctx context.Context, servers daemons.Cluster) (stop func(n int)) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var done atomic.Int64
@@ -77,9 +77,9 @@ func TestStopWhileCompacting(t *testing.T) {
 	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
-	s, err := procs.NewServer(processConfig(t), "one")
+	s, err := daemons.NewServer(processConfig(t), "one")
 	testutil.OK(t, err)
-	servers := procs.Cluster{s}
+	servers := daemons.Cluster{s}
 	startAll(t, servers)
 	ledger, stop := startLoad(t, ctx, servers)
 	compacted := compactContinuously(t, ctx, servers)

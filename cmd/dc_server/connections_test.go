@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -21,12 +22,12 @@ func TestMoreConnectionsThanFiles(t *testing.T) {
 	defer cancel()
 	cfg := processConfig(t)
 	cfg.Program = append([]string{"sh", "-c", `ulimit -n 250 && exec "$@"`, "sh"}, cfg.Program...)
-	s, err := procs.NewServer(cfg, "n1")
+	s, err := daemons.NewServer(cfg, "n1")
 	testutil.OK(t, err)
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
 	s.Flags("-memcached", "IP:"+at[0], "-redis", "IP:"+at[1], "-timeout", longTimeout)
-	startAll(t, procs.Cluster{s})
+	startAll(t, daemons.Cluster{s})
 	waitLeader(t, ctx, s)
 	own := connect(t, s)
 	memcached, redis := fronttest.Dial(t, at[0]), fronttest.Dial(t, at[1])

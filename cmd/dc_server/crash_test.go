@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
@@ -42,15 +42,15 @@ var (
 	crashesWAL = testutil.Times(2, 3)
 )
 
-func processConfig(t *testing.T) procs.Config {
+func processConfig(t *testing.T) daemons.Config {
 	t.Helper()
 	self, err := os.Executable()
 	testutil.OK(t, err)
-	return procs.Config{Program: []string{self}, Env: serverEnv, Dir: t.TempDir()}
+	return daemons.Config{Program: []string{self}, Env: serverEnv, Dir: t.TempDir()}
 }
 
 // startAll starts the servers and kills them when the test ends. If the test failed, it logs their output.
-func startAll(t *testing.T, servers procs.Cluster) {
+func startAll(t *testing.T, servers daemons.Cluster) {
 	t.Helper()
 	servers.KillOnCleanup(t)
 	for _, s := range servers {
@@ -66,7 +66,7 @@ func testContext(t *testing.T) context.Context {
 }
 
 // startCluster starts a three-node cluster with the given flags, and waits until it has a leader.
-func startCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster) {
+func startCluster(t *testing.T, flags ...string) (context.Context, daemons.Cluster) {
 	t.Helper()
 	ctx := testContext(t)
 	return ctx, newCluster(t, ctx, processConfig(t), 3, flags...)
@@ -74,7 +74,7 @@ func startCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster
 
 // startStableCluster is like startCluster, but uses long timeouts so that a busy test machine cannot cause an election.
 // If a test kills the leader, it is still replaced at once: the followers notice that its port refuses connections.
-func startStableCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster) {
+func startStableCluster(t *testing.T, flags ...string) (context.Context, daemons.Cluster) {
 	t.Helper()
 	return startCluster(t, stableFlags(flags...)...)
 }
@@ -85,9 +85,9 @@ func stableFlags(flags ...string) []string {
 	return append(slices.Clip(flags), "-heartbeat", "10s", "-slow-disk", "9s")
 }
 
-func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flags ...string) procs.Cluster {
+func newCluster(t *testing.T, ctx context.Context, cfg daemons.Config, n int, flags ...string) daemons.Cluster {
 	t.Helper()
-	servers, err := procs.NewCluster(cfg, n, flags...)
+	servers, err := daemons.NewCluster(cfg, n, flags...)
 	testutil.OK(t, err)
 	startAll(t, servers)
 	waitLeader(t, ctx, servers...)
@@ -95,7 +95,7 @@ func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flag
 }
 
 // restartAll kills all the servers, and then starts them all again.
-func restartAll(t *testing.T, servers procs.Cluster) {
+func restartAll(t *testing.T, servers daemons.Cluster) {
 	t.Helper()
 	servers.Kill()
 	for _, s := range servers {
@@ -105,7 +105,7 @@ func restartAll(t *testing.T, servers procs.Cluster) {
 
 // startLoad starts a background workload against the servers, and returns the ledger that records which writes were
 // acknowledged. The returned function stops the workload, and fails the test if any response was wrong.
-func startLoad(t *testing.T, ctx context.Context, servers procs.Cluster) (*loadtest.Ledger, func()) {
+func startLoad(t *testing.T, ctx context.Context, servers daemons.Cluster) (*loadtest.Ledger, func()) {
 	t.Helper()
 	var addresses []wire.Address
 	for _, s := range servers {
@@ -136,7 +136,7 @@ func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
 	})
 }
 
-func verify(t *testing.T, ctx context.Context, ledger *loadtest.Ledger, servers ...*procs.Server) {
+func verify(t *testing.T, ctx context.Context, ledger *loadtest.Ledger, servers ...*daemons.Server) {
 	t.Helper()
 	for _, s := range servers {
 		if err := ledger.Verify(ctx, s.Listen); err != nil {
@@ -152,10 +152,10 @@ func killSingleNode(t *testing.T, crashes int, flags ...string) {
 	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
-	s, err := procs.NewServer(processConfig(t), "one")
+	s, err := daemons.NewServer(processConfig(t), "one")
 	testutil.OK(t, err)
 	s.Flags(flags...)
-	servers := procs.Cluster{s}
+	servers := daemons.Cluster{s}
 	startAll(t, servers)
 	ledger, stop := startLoad(t, ctx, servers)
 	for range crashes {

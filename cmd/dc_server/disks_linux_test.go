@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -15,7 +15,7 @@ import (
 //
 // A node keeps a quarter of its disk in reserve. The size makes that reserve larger than 64 MiB, which a node with
 // -raft-log wal needs in order to free space on a full disk.
-func mountNodeDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []nodeDisk) {
+func mountNodeDisks(t *testing.T, cfg daemons.Config, servers ...string) (disks []nodeDisk) {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -29,7 +29,7 @@ func mountNodeDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []
 
 // placeOnDisk links the data directory of the named server to a directory on disk. Call it before the server is
 // started.
-func placeOnDisk(t *testing.T, cfg procs.Config, disk, server string) {
+func placeOnDisk(t *testing.T, cfg daemons.Config, disk, server string) {
 	t.Helper()
 	data := filepath.Join(disk, "data")
 	testutil.OK(t, os.Mkdir(data, 0o700))

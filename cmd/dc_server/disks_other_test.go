@@ -5,7 +5,7 @@ package main
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 )
 
-func mountNodeDisks(*testing.T, procs.Config, ...string) []nodeDisk { return nil }
+func mountNodeDisks(*testing.T, daemons.Config, ...string) []nodeDisk { return nil }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -14,7 +14,7 @@ import (
 
 // pipeline sends the given number of ADD and REMOVE pairs for one session ID on one connection, without waiting for
 // responses. It returns the errors of the requests that failed.
-func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (failed []error) {
+func pipeline(t *testing.T, ctx context.Context, s *daemons.Server, pairs int) (failed []error) {
 	t.Helper()
 	nc, err := s.Listen.Dial(ctx)
 	testutil.OK(t, err)

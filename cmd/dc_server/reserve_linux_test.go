@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/diskfault"
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
 
 // smallDisks mounts a separate disk of size bytes for each named server, and returns the mount points. Call it before
 // the servers are started.
-func smallDisks(t *testing.T, cfg procs.Config, size int, servers ...string) (disks []string) {
+func smallDisks(t *testing.T, cfg daemons.Config, size int, servers ...string) (disks []string) {
 	t.Helper()
 	for _, name := range servers {
 		disk := testutil.SmallDisk(t, size)
@@ -31,7 +31,7 @@ func smallDisks(t *testing.T, cfg procs.Config, size int, servers ...string) (di
 }
 
 // fillUntilRefused adds sessions until s refuses one for lack of disk space, and returns the number of sessions stored.
-func fillUntilRefused(t *testing.T, ctx context.Context, s *procs.Server, name string, data []byte) (stored int) {
+func fillUntilRefused(t *testing.T, ctx context.Context, s *daemons.Server, name string, data []byte) (stored int) {
 	t.Helper()
 	c := connect(t, s)
 	for {
@@ -74,7 +74,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	waitDiskWarning(t, ctx, leader, diskfault.OwnDiskFull, diskfault.VotersDisksFull)
 	// Search the logs of all servers, because the leader may have changed.
 	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool {
-		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
+		return slices.ContainsFunc(servers, func(s *daemons.Server) bool {
 			return strings.Contains(s.Log(), "refusing new data")
 		})
 	})
@@ -159,7 +159,7 @@ func TestLeadersDiskNearlyFull(t *testing.T) {
 
 // waitDiskWarning waits until s reports a warning that begins with one of the phrases, and checks that s still passes
 // the readiness check.
-func waitDiskWarning(t *testing.T, ctx context.Context, s *procs.Server, phrases ...string) {
+func waitDiskWarning(t *testing.T, ctx context.Context, s *daemons.Server, phrases ...string) {
 	t.Helper()
 	testutil.Until(t, func() error {
 		st, err := s.Status(ctx)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -80,7 +80,7 @@ func TestKillWhileRestoring(t *testing.T) {
 	sessions(many)
 }
 
-func adminClient(t *testing.T, s *procs.Server) *admin.Client {
+func adminClient(t *testing.T, s *daemons.Server) *admin.Client {
 	a := s.Admin()
 	t.Cleanup(a.Close)
 	return a

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/lincheck"
-	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -34,7 +34,7 @@ const (
 // A history runs the clients of TestSchedules and records their calls and results for the linearizability check.
 type history struct {
 	seed    uint64
-	servers procs.Cluster
+	servers daemons.Cluster
 	began   time.Time
 	// The mutex named calls pauses the clients. Each client request holds a read lock, so taking the write lock stops
 	// them all.
@@ -52,7 +52,7 @@ type history struct {
 	values      uint64
 }
 
-func newHistory(seed uint64, servers procs.Cluster) *history {
+func newHistory(seed uint64, servers daemons.Cluster) *history {
 	h := &history{seed: seed, servers: servers, began: time.Now(), accounts: lincheck.Accounts{DB: 1},
 		ops: make([][]lincheck.Op, scheduleIDs), lastVersion: make([]uint64, scheduleIDs)}
 	for i := range h.slotID {

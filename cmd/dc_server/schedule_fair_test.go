@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -29,7 +29,7 @@ const (
 )
 
 // A backgroundLoad runs a heavy workload until ctx is done, and returns the number of operations that it completed.
-type backgroundLoad func(t *testing.T, ctx context.Context, servers procs.Cluster, ask []store.Records) int
+type backgroundLoad func(t *testing.T, ctx context.Context, servers daemons.Cluster, ask []store.Records) int
 
 // TestSchedulesFairness checks that clients with small values see no errors and low latency during heavy background
 // loads, and that the background loads make progress too. It runs both directly and through a proxy.
@@ -58,7 +58,7 @@ func TestSchedulesFairness(t *testing.T) {
 
 // connectStores returns clients for the cluster. If the parameter directly is true, it returns one client per node.
 // Otherwise it returns a single proxy for all nodes.
-func connectStores(t *testing.T, servers procs.Cluster, directly bool) (all []store.Records) {
+func connectStores(t *testing.T, servers daemons.Cluster, directly bool) (all []store.Records) {
 	if directly {
 		for _, s := range servers {
 			c, err := client.At(s.Listen)
@@ -145,7 +145,7 @@ func repeatConcurrently(ctx context.Context, clients int, do func(client, n int)
 	return sum
 }
 
-func largeWrites(_ *testing.T, ctx context.Context, _ procs.Cluster, ask []store.Records) int {
+func largeWrites(_ *testing.T, ctx context.Context, _ daemons.Cluster, ask []store.Records) int {
 	r := wire.Record{Value: make([]byte, wire.MaxValue), Timeout: time.Hour}
 	return repeatConcurrently(ctx, 24, func(i, n int) error {
 		_, err := ask[i%len(ask)].Put(ctx, fmt.Appendf(nil, "large %d %d", i, n%4), r, wire.Condition{})
@@ -153,7 +153,7 @@ func largeWrites(_ *testing.T, ctx context.Context, _ procs.Cluster, ask []store
 	})
 }
 
-func largeReads(t *testing.T, ctx context.Context, _ procs.Cluster, ask []store.Records) int {
+func largeReads(t *testing.T, ctx context.Context, _ daemons.Cluster, ask []store.Records) int {
 	r := wire.Record{Value: make([]byte, wire.MaxValue), Timeout: time.Hour}
 	_, err := ask[0].Put(ctx, []byte("large"), r, wire.Condition{})
 	testutil.OK(t, err)
@@ -180,7 +180,7 @@ func writeFiller(t *testing.T, ctx context.Context, ask []store.Records) {
 	wg.Wait()
 }
 
-func restores(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.Records) int {
+func restores(t *testing.T, ctx context.Context, servers daemons.Cluster, _ []store.Records) int {
 	from, err := adminClient(t, servers[0]).Backup(ctx)
 	testutil.OK(t, err)
 	backup, err := io.ReadAll(from)
@@ -191,12 +191,12 @@ func restores(t *testing.T, ctx context.Context, servers procs.Cluster, _ []stor
 	})
 }
 
-func joins(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.Records) int {
-	s, err := procs.NewServer(processConfig(t), "n4")
+func joins(t *testing.T, ctx context.Context, servers daemons.Cluster, _ []store.Records) int {
+	s, err := daemons.NewServer(processConfig(t), "n4")
 	testutil.OK(t, err)
 	s.Flags("-peer", s.Peer, "-join", servers[0].Peer)
 	testutil.OK(t, adminClient(t, servers[0]).Grant(ctx, s.Name))
-	startAll(t, procs.Cluster{s})
+	startAll(t, daemons.Cluster{s})
 	testutil.Until(t, func() error {
 		st, err := s.Status(t.Context())
 		if err == nil && !st.Voter {
@@ -209,7 +209,7 @@ func joins(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.R
 }
 
 // deepPipeline is a background load that keeps thousands of requests in flight on one connection.
-func deepPipeline(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.Records) int {
+func deepPipeline(t *testing.T, ctx context.Context, servers daemons.Cluster, _ []store.Records) int {
 	nc, err := servers[0].Listen.Dial(ctx)
 	testutil.OK(t, err)
 	c := client.NewConn(nc, client.ConnConfig{MaxInFlight: 1 << 13})

@@ -3,6 +3,7 @@ package main
 import (
 	"syscall"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -15,10 +16,10 @@ var faults = []struct {
 	happens func(*schedule)
 }{
 	{"kill", func(s *schedule) {
-		s.restart(s.randomNodes(), func(n *procs.Server) { n.Kill() })
+		s.restart(s.randomNodes(), func(n *daemons.Server) { n.Kill() })
 	}},
 	{"stop", func(s *schedule) {
-		s.restart(s.randomNodes(), func(n *procs.Server) { testutil.OK(s.t, n.Stop()) })
+		s.restart(s.randomNodes(), func(n *daemons.Server) { testutil.OK(s.t, n.Stop()) })
 	}},
 	{"freeze", func(s *schedule) {
 		victims := s.randomNodes()
@@ -32,13 +33,13 @@ var faults = []struct {
 		}
 	}},
 	{"wipe", func(s *schedule) {
-		s.restart(s.randomNodes()[:1], func(n *procs.Server) {
+		s.restart(s.randomNodes()[:1], func(n *daemons.Server) {
 			n.Kill()
 			s.wipe(n)
 		})
 	}},
 	{"leave, join", func(s *schedule) {
-		s.restart(s.randomNodes()[:1], func(n *procs.Server) {
+		s.restart(s.randomNodes()[:1], func(n *daemons.Server) {
 			a := adminClient(s.t, n)
 			testutil.Until(s.t, func() error { return a.Leave(s.ctx) })
 			_, err := n.Wait(s.ctx)
@@ -47,7 +48,7 @@ var faults = []struct {
 		})
 	}},
 	{"move", func(s *schedule) {
-		s.restart(s.randomNodes(), func(n *procs.Server) {
+		s.restart(s.randomNodes(), func(n *daemons.Server) {
 			n.Kill()
 			to, err := procs.FreeAddresses(1)
 			testutil.OK(s.t, err)
@@ -105,7 +106,7 @@ var faults = []struct {
 }
 
 // randomNodes returns a random non-empty subset of the nodes, in random order.
-func (s *schedule) randomNodes() (list procs.Cluster) {
+func (s *schedule) randomNodes() (list daemons.Cluster) {
 	for _, i := range s.rng.Perm(len(s.servers))[:1+s.rng.IntN(len(s.servers))] {
 		list = append(list, s.servers[i])
 	}
@@ -113,7 +114,7 @@ func (s *schedule) randomNodes() (list procs.Cluster) {
 }
 
 // restart stops the listed nodes with the given function, and then starts them again after random delays.
-func (s *schedule) restart(list procs.Cluster, end func(*procs.Server)) {
+func (s *schedule) restart(list daemons.Cluster, end func(*daemons.Server)) {
 	for _, n := range list {
 		end(n)
 	}
@@ -132,7 +133,7 @@ func (s *schedule) setClusterFlags() {
 	}
 }
 
-func redisSocket(n *procs.Server) string { return n.Dir + ".redis" }
+func redisSocket(n *daemons.Server) string { return n.Dir + ".redis" }
 
 // recoverOne wipes the data of two nodes and recovers the cluster from the third. No acknowledged write is lost,
 // because the clients are paused and the third node has caught up first.

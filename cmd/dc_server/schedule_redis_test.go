@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/proxy"
@@ -63,7 +63,7 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 
 // awaitLevel waits until node n reports that the cluster has switched to the newest data format that this build
 // supports.
-func (s *schedule) awaitLevel(n *procs.Server) {
+func (s *schedule) awaitLevel(n *daemons.Server) {
 	testutil.Eventually(s.t, n.Name+" is at this build's level", func() bool {
 		st, err := n.Status(s.ctx)
 		return err == nil && st.Level > 0 && st.Level == st.ReadsLevel

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -35,7 +35,7 @@ func TestSchedulesRollingRestart(t *testing.T) {
 	if os.Getenv(scheduleCount) == "" {
 		t.Skipf("%s is not set; make soak sets it", scheduleCount)
 	}
-	servers, err := procs.NewCluster(processConfig(t), 3)
+	servers, err := daemons.NewCluster(processConfig(t), 3)
 	testutil.OK(t, err)
 	var list []string
 	for _, s := range servers {
@@ -78,7 +78,7 @@ func TestSchedulesRollingRestart(t *testing.T) {
 	t.Logf("%d MB written", w.bytes.Load()>>20)
 }
 
-func waitReady(t *testing.T, ctx context.Context, s *procs.Server) {
+func waitReady(t *testing.T, ctx context.Context, s *daemons.Server) {
 	t.Helper()
 	c := s.Admin()
 	defer c.Close()
@@ -100,7 +100,7 @@ type writeLoad struct {
 	stop           func()
 }
 
-func startWriting(t *testing.T, servers procs.Cluster) *writeLoad {
+func startWriting(t *testing.T, servers daemons.Cluster) *writeLoad {
 	var cfg proxy.Config
 	for _, s := range servers {
 		cfg.Servers = append(cfg.Servers, proxy.At(s.Listen))

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -11,7 +11,7 @@ func slowFollowers(s *schedule) {
 	if s.disks == nil {
 		return
 	}
-	leader, err := procs.Leader(s.ctx, s.servers)
+	leader, err := daemons.Leader(s.ctx, s.servers)
 	testutil.OK(s.t, err)
 	before, err := leader.Status(s.ctx)
 	testutil.OK(s.t, err)

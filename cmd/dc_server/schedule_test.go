@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/lincheck"
-	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -61,7 +61,7 @@ type schedule struct {
 	t       *testing.T
 	ctx     context.Context
 	rng     *rand.Rand
-	servers procs.Cluster
+	servers daemons.Cluster
 	disks   []nodeDisk // disks holds each node's disk. It is nil if the test cannot mount disks.
 	logKind string     // logKind is the value of -raft-log for all nodes.
 	history *history
@@ -74,7 +74,7 @@ func runSchedule(t *testing.T, seed uint64, programs string, results *workload.R
 	s := &schedule{t: t, ctx: ctx, rng: rand.New(rand.NewPCG(seed, 0)), disks: mountNodeDisks(t, cfg, "n1", "n2", "n3"),
 		logKind: []string{"bolt", "wal"}[seed%2]}
 	var err error
-	s.servers, err = procs.NewCluster(cfg, 3)
+	s.servers, err = daemons.NewCluster(cfg, 3)
 	testutil.OK(t, err)
 	s.setClusterFlags()
 	startAll(t, s.servers)
@@ -138,7 +138,7 @@ func (e notHealthyError) Error() string {
 }
 
 // wipe empties the data directory of n, which must not be running.
-func (s *schedule) wipe(n *procs.Server) {
+func (s *schedule) wipe(n *daemons.Server) {
 	files, err := filepath.Glob(filepath.Join(n.Dir, "*"))
 	testutil.OK(s.t, err)
 	for _, f := range files {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -37,7 +37,7 @@ func TestSoak(t *testing.T) {
 			waitAcknowledged(t, ledger, 1+r.Uint64N(200))
 		}
 		stop()
-		if _, err := procs.Leader(ctx, servers); err != nil {
+		if _, err := daemons.Leader(ctx, servers); err != nil {
 			t.Fatal(err)
 		}
 		verify(t, ctx, ledger, servers...)
@@ -46,9 +46,9 @@ func TestSoak(t *testing.T) {
 }
 
 // injectFault freezes, stops or kills a random subset of the servers, and then resumes or restarts them.
-func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers procs.Cluster) {
+func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers daemons.Cluster) {
 	t.Helper()
-	victims := make(procs.Cluster, 0, len(servers))
+	victims := make(daemons.Cluster, 0, len(servers))
 	for _, i := range r.Perm(len(servers))[:1+r.IntN(len(servers))] {
 		victims = append(victims, servers[i])
 	}

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/daemons"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -141,7 +142,7 @@ type contestant struct {
 	// servers holds the server processes. Each stores its data in a directory named after the process.
 	servers []*procs.Process
 	// cluster holds the same processes if they are dc_server nodes, and is otherwise nil.
-	cluster procs.Cluster
+	cluster daemons.Cluster
 	// ready is polled until it returns nil, which means that all servers can be benchmarked. If the field is nil, the
 	// benchmark instead waits until every node responds "not found" to a lookup, which requires a leader.
 	ready func(ctx context.Context) error

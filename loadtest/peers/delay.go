@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 )
 
 const maxDelay = 100 * time.Millisecond

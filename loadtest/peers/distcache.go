@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
 )

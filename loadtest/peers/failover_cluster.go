@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	wireclient "github.com/distcache/distcache/wire/client"
 )

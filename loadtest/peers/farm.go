@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 )
 
 // proxySettleTime is how long new proxies get to connect to all nodes and to learn which node leads.
@@ -81,7 +81,7 @@ func (b farmBench) startProxies(farms []*farm) {
 	for i, build := range b.builds {
 		f := farms[i]
 		leader := f.leader()
-		leaderFirst := append(procs.Cluster{leader}, f.nodes.Without(leader)...)
+		leaderFirst := append(daemons.Cluster{leader}, f.nodes.Without(leader)...)
 		for range slices.Max(b.proxyCounts) {
 			f.proxiesAt = append(f.proxiesAt, f.startProxy(build, leaderFirst))
 		}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 

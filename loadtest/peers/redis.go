@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 

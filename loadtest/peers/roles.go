@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
@@ -16,7 +16,7 @@ import (
 func (c *contestant) nodesWithRole(ctx context.Context, role raftstore.Role) (indexes []int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	leader, err := procs.Leader(ctx, c.cluster)
+	leader, err := daemons.Leader(ctx, c.cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
@@ -120,7 +120,7 @@ func (f *benchCluster) faults() (total int64) {
 }
 
 // follower returns a node that is not the leader, or the only node.
-func (f *benchCluster) follower() *procs.Server {
+func (f *benchCluster) follower() *daemons.Server {
 	leader := f.leader()
 	return append(f.nodes.Without(leader), leader)[0]
 }

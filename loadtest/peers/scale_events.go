@@ -12,7 +12,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/base/atomicfile"
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/raftstore"
 	wireclient "github.com/distcache/distcache/wire/client"
@@ -50,7 +50,7 @@ func (s *scaleBench) measureRestarts() {
 }
 
 // awaitFirstResponse waits for the first successful GET at n.
-func (f *benchCluster) awaitFirstResponse(n *procs.Server) {
+func (f *benchCluster) awaitFirstResponse(n *daemons.Server) {
 	c, err := wireclient.New(n.Listen.String(), wireclient.WithTimeout(10*time.Second))
 	f.check(err)
 	defer c.Close()
@@ -103,7 +103,7 @@ func (s *scaleBench) measureOperation(what string, k loadSpec, usual *loadtest.R
 }
 
 // withAdmin calls f with a client of the admin socket of n.
-func (s *scaleBench) withAdmin(n *procs.Server, f func(*admin.Client) error) {
+func (s *scaleBench) withAdmin(n *daemons.Server, f func(*admin.Client) error) {
 	a := n.Admin()
 	defer a.Close()
 	s.check(f(a))
@@ -114,7 +114,7 @@ func (s *scaleBench) measureJoins() {
 	f, k := s.many, s.thirdOfCapacity(50)
 	for i := range s.repeats {
 		s.scope(func() {
-			n, err := procs.NewServer(s.serverConfig(s.build), fmt.Sprint("joiner", i))
+			n, err := daemons.NewServer(s.serverConfig(s.build), fmt.Sprint("joiner", i))
 			s.check(err)
 			n.Flags("-peer", n.Peer, "-join", f.nodes[0].Peer, "-sessions", "0")
 			s.measureOperation("join", k, s.loadFor(k, s.longDuration()), func() {
@@ -131,7 +131,7 @@ func (s *scaleBench) measureJoins() {
 }
 
 // awaitJoin waits until n is a voter and has nearly caught up with the leader. It asks the member a.
-func (s *scaleBench) awaitJoin(a *admin.Client, n *procs.Server) error {
+func (s *scaleBench) awaitJoin(a *admin.Client, n *daemons.Server) error {
 	const near = 64 // the lag, in Raft log entries, below which a node counts as caught up
 	for ; ; s.sleep(50 * time.Millisecond) {
 		members, err := a.Members(s.ctx)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
@@ -49,7 +50,7 @@ func (l *lab) newSentinelSite() *sentinelSite {
 
 // startDistcache starts the nodes of b, and waits until each knows the leader.
 func (s *sentinelSite) startDistcache(b build) {
-	cluster, err := procs.NewCluster(s.serverConfig(b), nodes)
+	cluster, err := daemons.NewCluster(s.serverConfig(b), nodes)
 	s.check(err)
 	for i, h := range s.nodeHosts {
 		cluster[i].Peer = h.address(peerPort)

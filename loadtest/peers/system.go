@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	redisconn "github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -17,7 +18,7 @@ import (
 type system struct {
 	*lab
 	name    string
-	nodes   procs.Cluster    // nodes is nil for Redis.
+	nodes   daemons.Cluster  // nodes is nil for Redis.
 	servers []*procs.Process // servers holds the processes of the nodes, or of Redis.
 	proxies []*procs.Process
 	// producers and consumers are Redis addresses. With proxies, they lead to two different ones.
@@ -37,13 +38,13 @@ func (l *lab) freeAddress() string {
 }
 
 // serverConfig returns the configuration for dc_server processes of b, with a new directory.
-func (l *lab) serverConfig(b build) procs.Config {
-	return procs.Config{Program: []string{filepath.Join(b.dir, "dc_server")}, Dir: l.tempDir()}
+func (l *lab) serverConfig(b build) daemons.Config {
+	return daemons.Config{Program: []string{filepath.Join(b.dir, "dc_server")}, Dir: l.tempDir()}
 }
 
 // startNodes starts a standalone node or a cluster of b, and waits for a leader.
 func (l *lab) startNodes(b build, count int, flags ...string) *system {
-	cluster, err := procs.NewCluster(l.serverConfig(b), count, flags...)
+	cluster, err := daemons.NewCluster(l.serverConfig(b), count, flags...)
 	l.check(err)
 	if count == 1 {
 		cluster[0].Flags(flags...)
@@ -69,10 +70,10 @@ func (l *lab) startStandalone(flags ...string) (systems []*system) {
 }
 
 // leader waits until the nodes have a leader, and returns it.
-func (s *system) leader() *procs.Server {
+func (s *system) leader() *daemons.Server {
 	ctx, cancel := context.WithTimeout(s.ctx, stepTimeout)
 	defer cancel()
-	leader, err := procs.Leader(ctx, s.nodes)
+	leader, err := daemons.Leader(ctx, s.nodes)
 	for _, n := range s.nodes {
 		if err != nil {
 			err = errors.Join(err, n.Died())
@@ -95,7 +96,7 @@ func (l *lab) startProxied(flags ...string) (systems []*system) {
 }
 
 // startProxy starts a dc_client of b that prefers the servers in the given order, and returns its Redis address.
-func (s *system) startProxy(b build, servers procs.Cluster, flags ...string) string {
+func (s *system) startProxy(b build, servers daemons.Cluster, flags ...string) string {
 	at, name := s.freeAddress(), fmt.Sprint("proxy", len(s.proxies)+1)
 	proxy := servers.Proxy(name, b.dir, append([]string{"-redis", "IP:" + at}, flags...)...)
 	s.proxies = append(s.proxies, proxy)

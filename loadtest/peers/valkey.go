@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 )
 
 // waitAOF is the command "WAITAOF 1 1 20". It waits up to 20 ms until the client's writes have been fsynced by the

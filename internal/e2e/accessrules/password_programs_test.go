@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -125,12 +126,12 @@ func TestStandaloneTLSWithAnOrdinaryCertificate(t *testing.T) {
 	at, dir := freeAddress(t), testutil.ShortDir(t)
 	config := writeOrdinaryCertificate(t, dir, time.Now().Add(80*24*time.Hour))
 	testutil.OK(t, os.WriteFile(filepath.Join(dir, "password"), []byte("sesame\n"), 0o600))
-	s, err := procs.NewServer(procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}, "n1")
+	s, err := daemons.NewServer(daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}, "n1")
 	testutil.OK(t, err)
 	s.Flags("-tls-cert", filepath.Join(dir, "cert.pem"), "-tls-key", filepath.Join(dir, "key.pem"),
 		"-redis", "TLS:"+at, "-redis-password-file", filepath.Join(dir, "password"))
 	s.KillOnCleanup(t)
-	_, err = procs.Start(t.Context(), procs.Cluster{s})
+	_, err = daemons.Start(t.Context(), daemons.Cluster{s})
 	testutil.OK(t, err)
 	c, err := dialTLS(t, at, config)
 	testutil.OK(t, err)

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 
 // A realNode is a standalone dc_server process with certificates. Each address is that of one listener.
 type realNode struct {
-	*procs.Server
+	*daemons.Server
 	t                     *testing.T
 	ca                    string
 	redis, named, unnamed string // with TLS, with the name blog-local, and without a name
@@ -47,7 +48,7 @@ func startRealNode(t *testing.T, flags ...string) *realNode {
 	dir := testutil.ShortDir(t)
 	at, err := procs.FreeAddresses(5)
 	testutil.OK(t, err)
-	s, err := procs.NewServer(procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}, "n1")
+	s, err := daemons.NewServer(daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}, "n1")
 	testutil.OK(t, err)
 	n := &realNode{s, t, filepath.Join(dir, "ca"), at[0], at[1], at[2], at[3], at[4]}
 	n.mustRun("certs init " + n.ca)

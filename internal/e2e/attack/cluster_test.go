@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -30,7 +31,7 @@ import (
 type testCluster struct {
 	bin, dir string
 	started  time.Time
-	servers  procs.Cluster
+	servers  daemons.Cluster
 	tcp      []string // addresses of the nodes' plaintext admin listeners
 	tls      []string // addresses of the nodes' TLS admin listeners
 	proxy    *procs.Process
@@ -129,15 +130,15 @@ func (f *testCluster) startNodes() (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
-	_, err = procs.Start(ctx, f.servers)
+	_, err = daemons.Start(ctx, f.servers)
 	return err
 }
 
 // newNodes configures the three nodes of a cluster without starting them. It also returns the addresses of their
 // plaintext and TLS admin listeners.
-func (f *testCluster) newNodes(dir string) (servers procs.Cluster, tcp, tls []string, err error) {
-	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: defaultGCEnv}
-	if servers, err = procs.NewCluster(cfg, 3); err != nil {
+func (f *testCluster) newNodes(dir string) (servers daemons.Cluster, tcp, tls []string, err error) {
+	cfg := daemons.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: defaultGCEnv}
+	if servers, err = daemons.NewCluster(cfg, 3); err != nil {
 		return nil, nil, nil, err
 	}
 	for _, s := range servers {
@@ -165,17 +166,17 @@ func (f *testCluster) admin(args ...string) (string, error) {
 }
 
 // findLeader waits for a leader, and returns the leader and the remaining nodes.
-func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others procs.Cluster) {
+func (f *testCluster) findLeader(t *testing.T) (leader *daemons.Server, others daemons.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	leader, err := procs.Leader(ctx, f.servers)
+	leader, err := daemons.Leader(ctx, f.servers)
 	testutil.OK(t, err)
 	return leader, f.servers.Without(leader)
 }
 
 // serverID returns the Raft server ID of node s.
-func serverID(t *testing.T, s *procs.Server) string {
+func serverID(t *testing.T, s *daemons.Server) string {
 	t.Helper()
 	st, err := s.Status(t.Context())
 	testutil.OK(t, err)
@@ -191,7 +192,7 @@ func loadCert(t *testing.T, ca, name string) *tlsconf.Source {
 }
 
 // client connects to node s over TLS with a client certificate, as a web server would.
-func (f *testCluster) client(t *testing.T, s *procs.Server) *client.Client {
+func (f *testCluster) client(t *testing.T, s *daemons.Server) *client.Client {
 	t.Helper()
 	tls := &wire.TLS{Config: loadCert(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
 		Roles: []tlsconf.Role{tlsconf.Node}})}
@@ -326,7 +327,7 @@ func (w *baseline) verify() {
 // attackUntilLogged repeats attack until the log of s has a line that contains all the given words. Repeating is
 // necessary because the log is rate limited and may drop the first message. The test fails if more lines match than the
 // rate limit allows.
-func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...string) {
+func attackUntilLogged(t *testing.T, s *daemons.Server, attack func(), words ...string) {
 	t.Helper()
 	count := func() (n int) {
 		for line := range strings.Lines(s.Log()) {

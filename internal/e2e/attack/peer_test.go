@@ -14,7 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -32,7 +32,7 @@ type peerClient struct {
 }
 
 // dialPeerRPC opens a connection for node-to-node RPCs to the given node.
-func (m rogueNode) dialPeerRPC(to *procs.Server) *peerClient {
+func (m rogueNode) dialPeerRPC(to *daemons.Server) *peerClient {
 	m.t.Helper()
 	c, err := m.dialTLS(to)
 	if err == nil {
@@ -95,7 +95,7 @@ func TestNonMemberRequests(t *testing.T) {
 	w := expectUnharmed(t)
 	leader, others := cluster.findLeader(t)
 	m := outsider(t)
-	for _, victim := range []*procs.Server{leader, others[0]} {
+	for _, victim := range []*daemons.Server{leader, others[0]} {
 		c := m.dialPeerRPC(victim)
 		for what, ask := range map[string]struct {
 			op      wire.Op
@@ -214,7 +214,7 @@ func TestForgedJoins(t *testing.T) {
 func TestOutsiderCannotBootstrap(t *testing.T) {
 	servers, _, _, err := cluster.newNodes(t.TempDir())
 	testutil.OK(t, err)
-	start := func(s *procs.Server) {
+	start := func(s *daemons.Server) {
 		testutil.OK(t, s.Start())
 		t.Cleanup(s.Kill)
 	}
@@ -242,7 +242,7 @@ func TestOutsiderCannotBootstrap(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	if _, err := procs.Leader(ctx, servers); err != nil {
+	if _, err := daemons.Leader(ctx, servers); err != nil {
 		t.Error(err)
 	}
 }
@@ -254,7 +254,7 @@ func TestRogueMemberCannotRemoveNodes(t *testing.T) {
 	leader, others := cluster.findLeader(t)
 	m := rogueNode{t, others[0].Name, serverID(t, others[0])}
 	c := m.dialPeerRPC(leader)
-	for victim, why := range map[*procs.Server]string{others[1]: " is still reachable",
+	for victim, why := range map[*daemons.Server]string{others[1]: " is still reachable",
 		leader: " is running and is the leader"} {
 		code, said := c.roundTrip(opDrop, asJSON(t, map[string]any{"name": victim.Name, "by": m.id}))
 		if code != 201 || !strings.Contains(said, victim.Name+why) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -37,7 +37,7 @@ func (m rogueNode) connHeader(to string) []byte {
 }
 
 // dialTLS connects to a node's peer port and completes the TLS handshake.
-func (m rogueNode) dialTLS(to *procs.Server) (net.Conn, error) {
+func (m rogueNode) dialTLS(to *daemons.Server) (net.Conn, error) {
 	c, err := net.Dial("tcp", to.Peer)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (m rogueNode) dialTLS(to *procs.Server) (net.Conn, error) {
 }
 
 // dialRaft opens a Raft connection to the given node and sends the connection header.
-func (m rogueNode) dialRaft(to *procs.Server) net.Conn {
+func (m rogueNode) dialRaft(to *daemons.Server) net.Conn {
 	m.t.Helper()
 	c, err := m.dialTLS(to)
 	if err == nil {
@@ -66,7 +66,7 @@ type streamLayer struct {
 
 func (s streamLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { return s.open() }
 
-func (m rogueNode) transport(to *procs.Server) *raft.NetworkTransport {
+func (m rogueNode) transport(to *daemons.Server) *raft.NetworkTransport {
 	m.t.Helper()
 	tr := raft.NewNetworkTransport(streamLayer{testutil.Listen(m.t, "tcp"), func() (net.Conn, error) {
 		c, err := m.dialTLS(to)
@@ -85,11 +85,11 @@ func (m rogueNode) header() raft.RPCHeader {
 
 // rogueMember returns an attacker that impersonates one follower. It also returns the other two nodes, which are the
 // targets of the attack.
-func rogueMember(t *testing.T) (rogueNode, procs.Cluster) {
+func rogueMember(t *testing.T) (rogueNode, daemons.Cluster) {
 	t.Helper()
 	_, others := cluster.findLeader(t)
 	m := others[0]
-	var victims procs.Cluster
+	var victims daemons.Cluster
 	for _, s := range cluster.servers {
 		if s != m {
 			victims = append(victims, s)
@@ -280,7 +280,7 @@ func TestManyConnections(t *testing.T) {
 }
 
 // countOpenFiles returns the number of file descriptors that s has open.
-func countOpenFiles(t *testing.T, s *procs.Server) int {
+func countOpenFiles(t *testing.T, s *daemons.Server) int {
 	t.Helper()
 	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.Pid()))
 	testutil.OK(t, err)

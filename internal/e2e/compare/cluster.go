@@ -15,7 +15,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/internal/testkit/delaynet"
+	"github.com/distcache/distcache/internal/e2e/daemons"
+	"github.com/distcache/distcache/internal/e2e/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -36,8 +37,8 @@ const (
 type cluster struct {
 	scenario
 	bin       string
-	nodes     procs.Cluster
-	leader    *procs.Server    // leader is the node that led at the start.
+	nodes     daemons.Cluster
+	leader    *daemons.Server  // leader is the node that led at the start.
 	processes []*procs.Process // processes holds the nodes and proxies that have been started.
 	disks     smallDisks
 	network   *delaynet.Network // network is nil in a scenario without a delay.
@@ -56,7 +57,7 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 	}
 	election, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	c.leader, err = procs.Leader(election, c.nodes)
+	c.leader, err = daemons.Leader(election, c.nodes)
 	if err != nil {
 		return err
 	}
@@ -93,7 +94,7 @@ func (c *cluster) stop() error {
 }
 
 // startNodes starts the nodes, and returns the Redis address of each.
-func (c *cluster) startNodes(ctx context.Context, dir string) (map[*procs.Server]string, error) {
+func (c *cluster) startNodes(ctx context.Context, dir string) (map[*daemons.Server]string, error) {
 	count := 3
 	if c.is(route, "standalone") {
 		count = 1
@@ -102,11 +103,12 @@ func (c *cluster) startNodes(ctx context.Context, dir string) (map[*procs.Server
 	if err != nil {
 		return nil, err
 	}
-	c.nodes, err = procs.NewCluster(procs.Config{Program: []string{filepath.Join(c.bin, "dc_server")}, Dir: dir}, count)
+	config := daemons.Config{Program: []string{filepath.Join(c.bin, "dc_server")}, Dir: dir}
+	c.nodes, err = daemons.NewCluster(config, count)
 	if err != nil {
 		return nil, err
 	}
-	redisAt := map[*procs.Server]string{}
+	redisAt := map[*daemons.Server]string{}
 	for i, node := range c.nodes {
 		redisAt[node] = addresses[i]
 		node.Flags(c.nodeFlags(addresses[i])...)
@@ -163,7 +165,7 @@ func (c *cluster) startProxies(ctx context.Context) (err error) {
 		return err
 	}
 	c.sessionAddress = "IP:" + listen[0]
-	leaderFirst := append(procs.Cluster{c.leader}, c.nodes.Without(c.leader)...)
+	leaderFirst := append(daemons.Cluster{c.leader}, c.nodes.Without(c.leader)...)
 	for i, address := range c.addresses {
 		proxy := leaderFirst.Proxy(fmt.Sprint("proxy", i+1), c.bin, "-redis", "IP:"+address, "-listen", "IP:"+listen[i])
 		if err := c.startProcess(ctx, proxy); err != nil {

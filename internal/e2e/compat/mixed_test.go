@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/wire"
@@ -23,7 +23,7 @@ func doOnce(address string, command ...string) (string, error) {
 }
 
 // checkLevel checks that s is at the given cluster level.
-func (f *upgradeCluster) checkLevel(s *procs.Server, want int) {
+func (f *upgradeCluster) checkLevel(s *daemons.Server, want int) {
 	f.t.Helper()
 	testutil.Until(f.t, func() error {
 		st, err := s.Status(f.ctx)
@@ -50,7 +50,7 @@ func bootstrapMixed(t *testing.T, before, after string) {
 		t.Run(name, func(t *testing.T) {
 			f := &upgradeCluster{recorder: recorder{t: t, bin: before}, ctx: t.Context()}
 			var err error
-			f.servers, err = procs.NewCluster(f.config(t.TempDir()), 3)
+			f.servers, err = daemons.NewCluster(f.config(t.TempDir()), 3)
 			testutil.OK(t, err)
 			f.servers.KillOnCleanup(t)
 			var redis []string
@@ -81,7 +81,7 @@ func awaitMissingMember(t *testing.T, before, after string) {
 	c := &oldCluster{upgradeCluster: &upgradeCluster{recorder: recorder{t: t, bin: before}, ctx: t.Context()}}
 	var err error
 	// With five nodes, the older leader keeps its quorum while the follower restarts.
-	c.servers, err = procs.NewCluster(c.config(t.TempDir()), 5)
+	c.servers, err = daemons.NewCluster(c.config(t.TempDir()), 5)
 	testutil.OK(t, err)
 	missing := c.servers[4]
 	flags := []string{"-disk-reserve", "0", "-reads", "local", "-timeout", "1s", "-cluster", c.servers.Members()}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/recorded"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -98,17 +99,17 @@ func (r recorder) admin(dir string, args ...string) {
 	r.run(dir, filepath.Join(r.bin, "dc_admin"), args...)
 }
 
-func (r recorder) start(servers ...*procs.Server) {
+func (r recorder) start(servers ...*daemons.Server) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), testutil.Timeout)
 	defer cancel()
-	procs.Cluster(servers).KillOnCleanup(r.t)
-	_, err := procs.Start(ctx, servers)
+	daemons.Cluster(servers).KillOnCleanup(r.t)
+	_, err := daemons.Start(ctx, servers)
 	testutil.OK(r.t, err)
 }
 
 // connect returns a client of s, retrying while the server starts up.
-func (r recorder) connect(s *procs.Server) *client.Client {
+func (r recorder) connect(s *daemons.Server) *client.Client {
 	r.t.Helper()
 	var c *client.Client
 	testutil.Until(r.t, func() (err error) {
@@ -119,13 +120,13 @@ func (r recorder) connect(s *procs.Server) *client.Client {
 	return c
 }
 
-func (r recorder) config(dir string) procs.Config {
-	return procs.Config{Program: []string{filepath.Join(r.bin, "dc_server")}, Dir: dir}
+func (r recorder) config(dir string) daemons.Config {
+	return daemons.Config{Program: []string{filepath.Join(r.bin, "dc_server")}, Dir: dir}
 }
 
 // newestLevel waits until s reaches the highest cluster format level that it supports, and returns that level. The
 // first release reports 0.
-func (r recorder) newestLevel(s *procs.Server) int {
+func (r recorder) newestLevel(s *daemons.Server) int {
 	r.t.Helper()
 	var st raftstore.Status
 	testutil.Until(r.t, func() (err error) {
@@ -141,7 +142,7 @@ func (r recorder) newestLevel(s *procs.Server) int {
 const firstLevel = 9
 
 // hasKeyspace reports whether the release that s runs supports Redis databases, data types and transactions.
-func (r recorder) hasKeyspace(s *procs.Server) bool { return r.newestLevel(s) > firstLevel }
+func (r recorder) hasKeyspace(s *daemons.Server) bool { return r.newestLevel(s) > firstLevel }
 
 // redisFlags returns the flags that make a server listen for Redis clients, and that address.
 func (r recorder) redisFlags() (flags []string, address string) {
@@ -153,7 +154,7 @@ func (r recorder) redisFlags() (flags []string, address string) {
 
 // fill writes the test data to server s, and notes in *held what the server must contain afterward. The parameter redis
 // is the address of the server's Redis listener.
-func (r recorder) fill(held *contents, s *procs.Server, redis string) {
+func (r recorder) fill(held *contents, s *daemons.Server, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(s)
 	testutil.OK(r.t, held.fill(ctx, c))
@@ -182,7 +183,7 @@ func dialRedis(t *testing.T, address string) *workload.Conn {
 // finish leaves dead items in the state files of the running servers, if their release has tombstones. It then verifies
 // the data, sets access rules if the release has them, and writes *held to dir. The parameter redis is the address of a
 // Redis listener.
-func (r recorder) finish(held *contents, dir string, running procs.Cluster, redis string) {
+func (r recorder) finish(held *contents, dir string, running daemons.Cluster, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(running[0])
 	if r.newestLevel(running[0]) >= wideLevel {
@@ -204,9 +205,9 @@ func (r recorder) finish(held *contents, dir string, running procs.Cluster, redi
 }
 
 // kill kills the servers, and checks that their state files have tombstones if held includes dead items.
-func (r recorder) kill(held *contents, servers ...*procs.Server) {
+func (r recorder) kill(held *contents, servers ...*daemons.Server) {
 	r.t.Helper()
-	procs.Cluster(servers).Kill()
+	daemons.Cluster(servers).Kill()
 	for _, s := range servers {
 		if held.Keyspace != nil && held.Keyspace.Paged != nil {
 			r.mustHaveTombstones(s)
@@ -235,7 +236,7 @@ func (r recorder) sealFlags(dir, name, seal string) []string {
 // the node is compacted first, so that the archive includes a snapshot.
 func (r recorder) recordStandalone(log, seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
-	s, err := procs.NewServer(r.config(dir), "one")
+	s, err := daemons.NewServer(r.config(dir), "one")
 	testutil.OK(r.t, err)
 	flags, redis := r.redisFlags()
 	s.Flags(slices.Concat(r.sealFlags(dir, "key", seal), flags, []string{"-raft-log", log, "-allow-flush"})...)
@@ -249,7 +250,7 @@ func (r recorder) recordStandalone(log, seal string) {
 	if log == "wal" {
 		r.admin(dir, "-connect", socket, "compact")
 	}
-	r.finish(&held, dir, procs.Cluster{s}, redis)
+	r.finish(&held, dir, daemons.Cluster{s}, redis)
 	if log == "bolt" {
 		r.admin(dir, "-connect", socket, "backup", "one.backup")
 	}
@@ -265,7 +266,7 @@ func (r recorder) recordStandalone(log, seal string) {
 // recovery.
 func (r recorder) recordCluster(seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
-	servers, err := procs.NewCluster(r.config(dir), 3)
+	servers, err := daemons.NewCluster(r.config(dir), 3)
 	testutil.OK(r.t, err)
 	redisFlags, redis := r.redisFlags()
 	for i, s := range servers {

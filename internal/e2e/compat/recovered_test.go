@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/recorded"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -14,7 +14,7 @@ import (
 
 // recordRecovered archives two clusters that "dc_admin recover" has made from the stopped servers in dir. Node n1 has
 // run since its recovery. Node n2 has not, so its cluster has no ID yet.
-func (r recorder) recordRecovered(held contents, dir, seal string, servers procs.Cluster) {
+func (r recorder) recordRecovered(held contents, dir, seal string, servers daemons.Cluster) {
 	n1, n2 := servers[0], servers[1]
 	r.admin(dir, "recover", "-data", n1.Dir, "-yes")
 	r.admin(dir, "recover", "-data", n2.Dir, "-yes")
@@ -22,7 +22,7 @@ func (r recorder) recordRecovered(held contents, dir, seal string, servers procs
 	r.start(n1)
 	held.RecoveredFrom = held.ClusterID
 	held.ClusterID = r.clusterID(n1)
-	r.waitForFlush(procs.Cluster{n1})
+	r.waitForFlush(daemons.Cluster{n1})
 	n1.Kill()
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
 	testutil.OK(r.t, os.RemoveAll(servers[2].Dir))
@@ -30,7 +30,7 @@ func (r recorder) recordRecovered(held contents, dir, seal string, servers procs
 }
 
 // clusterID waits until the cluster of s has an ID, and returns the ID.
-func (r recorder) clusterID(s *procs.Server) string {
+func (r recorder) clusterID(s *daemons.Server) string {
 	r.t.Helper()
 	var st raftstore.Status
 	testutil.Until(r.t, func() (err error) {

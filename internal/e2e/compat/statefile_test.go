@@ -8,13 +8,13 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // viewMeta calls view with the meta bucket of the state file of s. It reads a copy, because a running node locks the
 // file. The node must be idle.
-func (r recorder) viewMeta(s *procs.Server, view func(meta *bbolt.Bucket)) {
+func (r recorder) viewMeta(s *daemons.Server, view func(meta *bbolt.Bucket)) {
 	r.t.Helper()
 	path := filepath.Join(r.t.TempDir(), "state.db")
 	testutil.CopyFile(r.t, filepath.Join(s.Dir, "state.db"), path)
@@ -29,7 +29,7 @@ func (r recorder) viewMeta(s *procs.Server, view func(meta *bbolt.Bucket)) {
 }
 
 // waitForFlush waits until the state file of each server holds every log entry that any of the servers has applied.
-func (r recorder) waitForFlush(servers procs.Cluster) {
+func (r recorder) waitForFlush(servers daemons.Cluster) {
 	r.t.Helper()
 	var applied uint64
 	for _, s := range servers {
@@ -49,7 +49,7 @@ func (r recorder) waitForFlush(servers procs.Cluster) {
 }
 
 // mustHaveTombstones fails the test unless the state file of s has a list of tombstones.
-func (r recorder) mustHaveTombstones(s *procs.Server) {
+func (r recorder) mustHaveTombstones(s *daemons.Server) {
 	r.t.Helper()
 	r.viewMeta(s, func(meta *bbolt.Bucket) {
 		prefix := []byte("dead")

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
@@ -46,7 +46,7 @@ func (o oldSetup) start(t *testing.T) *oldCluster {
 	c := &oldCluster{upgradeCluster: &upgradeCluster{recorder: recorder{t: t, bin: o.before}, ctx: ctx},
 		dir: t.TempDir(), after: o.after, redis: map[string]string{}}
 	var err error
-	c.servers, err = procs.NewCluster(c.config(c.dir), 3)
+	c.servers, err = daemons.NewCluster(c.config(c.dir), 3)
 	testutil.OK(t, err)
 	for _, s := range c.servers {
 		var flags []string
@@ -88,7 +88,7 @@ func (o oldSetup) storageFlags(c *oldCluster, name string) (flags []string) {
 }
 
 // launch starts the servers with the programs in bin, and does not wait for them.
-func (c *oldCluster) launch(bin string, servers ...*procs.Server) {
+func (c *oldCluster) launch(bin string, servers ...*daemons.Server) {
 	c.t.Helper()
 	for _, s := range servers {
 		s.Command[0] = filepath.Join(bin, "dc_server")
@@ -104,7 +104,7 @@ func (c *oldCluster) removeHoldLevel() {
 }
 
 // awaitReason waits until s is not ready, and gives a reason that contains text.
-func (c *oldCluster) awaitReason(s *procs.Server, text string) {
+func (c *oldCluster) awaitReason(s *daemons.Server, text string) {
 	c.t.Helper()
 	testutil.Until(c.t, func() error {
 		why, err := c.whyNotReady(s)
@@ -116,7 +116,7 @@ func (c *oldCluster) awaitReason(s *procs.Server, text string) {
 }
 
 // checkOldLevel checks that none of the servers has raised the level.
-func (c *oldCluster) checkOldLevel(servers ...*procs.Server) {
+func (c *oldCluster) checkOldLevel(servers ...*daemons.Server) {
 	c.t.Helper()
 	for _, s := range servers {
 		if st, err := s.Status(c.ctx); err != nil || st.Level > c.level {
@@ -126,7 +126,7 @@ func (c *oldCluster) checkOldLevel(servers ...*procs.Server) {
 }
 
 // checkContents waits until the servers are ready, and checks that each has the data that start has stored.
-func (c *oldCluster) checkContents(servers ...*procs.Server) {
+func (c *oldCluster) checkContents(servers ...*daemons.Server) {
 	c.t.Helper()
 	for _, s := range servers {
 		c.awaitReady(s)
@@ -151,7 +151,7 @@ func (c *oldCluster) upgraded() recorder { return recorder{t: c.t, bin: c.after}
 
 // killUnderLoad freezes the node behind, and starts the function write. When count reports enough acknowledged writes,
 // it kills all nodes. The three Raft logs therefore end differently.
-func (c *oldCluster) killUnderLoad(behind *procs.Server, write func(context.Context) error, count func() int64) {
+func (c *oldCluster) killUnderLoad(behind *daemons.Server, write func(context.Context) error, count func() int64) {
 	c.t.Helper()
 	testutil.OK(c.t, behind.Signal(syscall.SIGSTOP))
 	ctx, stop := context.WithCancel(c.ctx)
@@ -165,7 +165,7 @@ func (c *oldCluster) killUnderLoad(behind *procs.Server, write func(context.Cont
 }
 
 // killWhileAdding calls killUnderLoad with clients that add and remove sessions, and returns their ledger.
-func (c *oldCluster) killWhileAdding(behind *procs.Server) *loadtest.Ledger {
+func (c *oldCluster) killWhileAdding(behind *daemons.Server) *loadtest.Ledger {
 	c.t.Helper()
 	var addresses []wire.Address
 	for _, s := range c.servers.Without(behind) {
@@ -178,7 +178,7 @@ func (c *oldCluster) killWhileAdding(behind *procs.Server) *loadtest.Ledger {
 }
 
 // killWhileEvicting calls killUnderLoad with a client that stores records with mixed TTLs.
-func (c *oldCluster) killWhileEvicting(behind *procs.Server) {
+func (c *oldCluster) killWhileEvicting(behind *daemons.Server) {
 	c.t.Helper()
 	client := c.connect(c.leader())
 	var stored atomic.Int64
@@ -195,7 +195,7 @@ func (c *oldCluster) killWhileEvicting(behind *procs.Server) {
 
 // startLeaderLast starts the newer programs on the files of a killed cluster. The old leader, which has the longest
 // Raft log, starts last. Until then, the other nodes must wait for it.
-func (c *oldCluster) startLeaderLast(leader *procs.Server) {
+func (c *oldCluster) startLeaderLast(leader *daemons.Server) {
 	c.t.Helper()
 	others := c.servers.Without(leader)
 	c.removeHoldLevel()

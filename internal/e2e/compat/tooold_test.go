@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -30,7 +30,7 @@ func (o oldSetup) startTooOld(t *testing.T) *oldCluster {
 }
 
 // checkExit checks that s exits with status 3, and names the remedy.
-func (c *oldCluster) checkExit(s *procs.Server, remedy string) {
+func (c *oldCluster) checkExit(s *daemons.Server, remedy string) {
 	c.t.Helper()
 	status, err := s.Wait(c.ctx)
 	testutil.OK(c.t, err)
@@ -75,7 +75,7 @@ func refuseRollingUpgrade(t *testing.T, setup oldSetup) {
 	c.checkOldLevel(c.servers...)
 }
 
-func readIdentity(t *testing.T, s *procs.Server) string {
+func readIdentity(t *testing.T, s *daemons.Server) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.Dir, "node.json"))
 	testutil.OK(t, err)
@@ -108,7 +108,7 @@ func (c *oldCluster) checkNewNodesStayOut() {
 }
 
 // checkEmptiedNodeStaysOut empties the member s, and checks that only the older version can take its place.
-func (c *oldCluster) checkEmptiedNodeStaysOut(s *procs.Server) {
+func (c *oldCluster) checkEmptiedNodeStaysOut(s *daemons.Server) {
 	c.t.Helper()
 	empty := func() {
 		testutil.OK(c.t, s.Stop())
@@ -122,9 +122,9 @@ func (c *oldCluster) checkEmptiedNodeStaysOut(s *procs.Server) {
 }
 
 // newServer returns a node with a peer port and the given flags. It does not start the node.
-func (r recorder) newServer(name string, flags ...string) *procs.Server {
+func (r recorder) newServer(name string, flags ...string) *daemons.Server {
 	r.t.Helper()
-	s, err := procs.NewServer(r.config(r.t.TempDir()), name)
+	s, err := daemons.NewServer(r.config(r.t.TempDir()), name)
 	testutil.OK(r.t, err)
 	s.Flags(append(flags, "-peer", s.Peer, "-disk-reserve", "0")...)
 	s.KillOnCleanup(r.t)
@@ -171,7 +171,7 @@ func mixProxies(t *testing.T, before, after string) {
 			r.start(node)
 			r.newestLevel(node)
 			proxyFlags, proxyRedis := r.redisFlags()
-			proxy := procs.Cluster{node}.Proxy("proxy", bins[0],
+			proxy := daemons.Cluster{node}.Proxy("proxy", bins[0],
 				append(proxyFlags, "-listen", "UNIX:"+filepath.Join(t.TempDir(), "proxy"))...)
 			proxy.KillOnCleanup(t)
 			testutil.OK(t, proxy.Start())

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
@@ -20,7 +20,7 @@ const (
 type failoverDemo struct {
 	*demo
 	proxy  wire.Address
-	spare  *procs.Server // spare is an additional node that joins the cluster during the demo.
+	spare  *daemons.Server // spare is an additional node that joins the cluster during the demo.
 	ledger *loadtest.Ledger
 }
 
@@ -28,10 +28,10 @@ type failoverDemo struct {
 // node loses its disk, and when all processes are killed.
 func failover(d *demo) (err error) {
 	f := &failoverDemo{demo: d}
-	if d.nodes, err = procs.NewCluster(d.config(), 3); err != nil {
+	if d.nodes, err = daemons.NewCluster(d.config(), 3); err != nil {
 		return err
 	}
-	if f.spare, err = procs.NewServer(d.config(), "n4"); err != nil {
+	if f.spare, err = daemons.NewServer(d.config(), "n4"); err != nil {
 		return err
 	}
 	if f.proxy, err = wire.ParseAddress("UNIX:" + d.path("proxy.sock")); err != nil {
@@ -200,6 +200,6 @@ func (f *failoverDemo) restartAndVerify() error {
 	return nil
 }
 
-func (f *failoverDemo) awaitReady(node *procs.Server) error {
+func (f *failoverDemo) awaitReady(node *daemons.Server) error {
 	return f.retry(func() error { return f.runAdmin(node, "check", "-ready") })
 }

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/healthz"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -70,7 +71,7 @@ type demo struct {
 	started     time.Time
 	bin         string // bin is the directory that contains the programs.
 	dir         string // dir is the temporary directory for all data.
-	nodes       procs.Cluster
+	nodes       daemons.Cluster
 	proxies     []*procs.Process
 }
 
@@ -105,8 +106,8 @@ func (d *demo) logf(format string, args ...any) {
 
 func (d *demo) path(name string) string { return filepath.Join(d.dir, name) }
 
-func (d *demo) config() procs.Config {
-	return procs.Config{Program: []string{filepath.Join(d.bin, "dc_server")}, Dir: d.dir}
+func (d *demo) config() daemons.Config {
+	return daemons.Config{Program: []string{filepath.Join(d.bin, "dc_server")}, Dir: d.dir}
 }
 
 // runTool runs one of the programs to completion. If it fails, the error includes its output.
@@ -120,11 +121,11 @@ func (d *demo) runTool(name string, args ...string) error {
 }
 
 // runAdmin runs dc_admin against node.
-func (d *demo) runAdmin(node *procs.Server, args ...string) error {
+func (d *demo) runAdmin(node *daemons.Server, args ...string) error {
 	return d.runTool("dc_admin", append([]string{"-connect", adminSocket(node)}, args...)...)
 }
 
-func adminSocket(node *procs.Server) string { return "UNIX:" + filepath.Join(node.Dir, "admin.sock") }
+func adminSocket(node *daemons.Server) string { return "UNIX:" + filepath.Join(node.Dir, "admin.sock") }
 
 // retry calls try until it succeeds. If the demo times out first, retry returns the last error of try.
 func (d *demo) retry(try func() error) (last error) {
@@ -147,7 +148,7 @@ func (d *demo) killAll() {
 }
 
 // startNodes starts all nodes, and waits until they have elected a leader.
-func (d *demo) startNodes() (leader *procs.Server, err error) {
+func (d *demo) startNodes() (leader *daemons.Server, err error) {
 	var names []string
 	for _, n := range d.nodes {
 		if err := n.Start(); err != nil {
@@ -162,8 +163,8 @@ func (d *demo) startNodes() (leader *procs.Server, err error) {
 }
 
 // awaitLeader waits until all running nodes agree on a leader. If they do not, the error includes their logs.
-func (d *demo) awaitLeader() (*procs.Server, error) {
-	leader, err := procs.Leader(d.ctx, d.nodes)
+func (d *demo) awaitLeader() (*daemons.Server, error) {
+	leader, err := daemons.Leader(d.ctx, d.nodes)
 	if err != nil {
 		for _, n := range d.nodes {
 			err = fmt.Errorf("%w\nlog of %s:\n%s", err, n.Name, n.Log())
@@ -173,7 +174,7 @@ func (d *demo) awaitLeader() (*procs.Server, error) {
 }
 
 // startProxy starts a dc_client that listens on the address listen and forwards to nodes, with additional flags.
-func (d *demo) startProxy(listen string, nodes procs.Cluster, flags ...string) error {
+func (d *demo) startProxy(listen string, nodes daemons.Cluster, flags ...string) error {
 	p := nodes.Proxy("dc_client", d.bin, append([]string{"-listen", listen}, flags...)...)
 	if err := p.Start(); err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -14,14 +14,14 @@ import (
 var twoRings = &recipe{func(tr *trial) {
 	tr.fill()
 	tr.must(tr.node.admin("seal-key", tr.onDisk(keyFile), "-add"))
-	tr.must(tr.reloadKeys(procs.OlderRingsCanGo))
+	tr.must(tr.reloadKeys(daemons.OlderRingsCanGo))
 	tr.node.stop()
 }}
 
 // addRing rotates the seal key, which makes the node encrypt all records again.
 func (tr *trial) addRing() {
 	tr.startAndArm()
-	tr.changeKeys(procs.OlderRingsCanGo, "-add")
+	tr.changeKeys(daemons.OlderRingsCanGo, "-add")
 }
 
 // dropRing removes the older key ring.
@@ -30,7 +30,7 @@ func (tr *trial) dropRing() {
 	var older string
 	tr.must(tr.node.awaitStatus("release the older key ring", func(s raftstore.Status) bool {
 		older, _, _ = strings.Cut(s.SealedBy, ":")
-		return procs.OlderRingsCanGo(s)
+		return daemons.OlderRingsCanGo(s)
 	}))
 	tr.changeKeys(func(s raftstore.Status) bool { return len(strings.Fields(s.SealedBy)) == 1 }, "-drop", older)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -84,7 +85,7 @@ func TestEndurance(t *testing.T) {
 
 // A cluster is three nodes and a proxy. All connections use TLS, except those to the proxy's Unix sockets.
 type cluster struct {
-	nodes procs.Cluster
+	nodes daemons.Cluster
 	proxy *procs.Process
 	// These are the paths of the proxy's sockets.
 	proxySessions, proxyRedis, proxyAdmin string
@@ -112,8 +113,8 @@ func startCluster(t *testing.T) *cluster {
 	c := &cluster{proxySessions: path("sessions"), proxyRedis: path("redis"), proxyAdmin: path("admin"),
 		clientTLS: source.Client(tlsconf.ClientOptions{Roles: []tlsconf.Role{tlsconf.Node}})}
 	env := []string{"GOGC="} // The programs run with their own garbage collector settings.
-	config := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Env: env, Dir: dir}
-	c.nodes, err = procs.NewCluster(config, 3)
+	config := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Env: env, Dir: dir}
+	c.nodes, err = daemons.NewCluster(config, 3)
 	testutil.OK(t, err)
 	c.redis, err = procs.FreeAddresses(len(c.nodes))
 	testutil.OK(t, err)
@@ -139,7 +140,7 @@ func startCluster(t *testing.T) *cluster {
 func (c *cluster) start(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	_, err := procs.Start(ctx, c.nodes)
+	_, err := daemons.Start(ctx, c.nodes)
 	testutil.OK(t, err)
 }
 
@@ -163,7 +164,7 @@ func (c *cluster) restartOne(t *testing.T, number int) {
 	}
 }
 
-func (c *cluster) makeLeader(t *testing.T, n *procs.Server) {
+func (c *cluster) makeLeader(t *testing.T, n *daemons.Server) {
 	admin := n.Admin()
 	defer admin.Close()
 	testutil.Until(t, func() error {
@@ -176,7 +177,7 @@ func (c *cluster) makeLeader(t *testing.T, n *procs.Server) {
 
 // checkLog fails the test if n has blamed a connection from another node. All of them are legitimate, but a
 // handshake may time out on a busy machine.
-func checkLog(t *testing.T, n *procs.Server) {
+func checkLog(t *testing.T, n *daemons.Server) {
 	for line := range strings.Lines(n.Log()) {
 		if strings.Contains(line, "peer port: connection refused") && !strings.Contains(line, "i/o timeout") {
 			t.Errorf("%s has logged: %s", n.Name, line)

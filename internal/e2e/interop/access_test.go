@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -25,7 +25,7 @@ func TestTwoApplications(t *testing.T) {
 	}
 	ca := filepath.Join(dir, "ca")
 	admin("certs", "init", ca)
-	nodes, err := procs.NewCluster(procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}, 3)
+	nodes, err := daemons.NewCluster(daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}, 3)
 	testutil.OK(t, err)
 	nodes.KillOnCleanup(t)
 	for _, n := range nodes {

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -62,7 +63,7 @@ func (p endpoints) flags() []string {
 
 // A testCluster is a set of dc_server nodes and dc_client proxies. Each proxy stands for one application server.
 type testCluster struct {
-	nodes   procs.Cluster
+	nodes   daemons.Cluster
 	proxies []*procs.Process
 	places  []endpoints // the endpoints of each proxy
 
@@ -81,9 +82,9 @@ func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *test
 func newTestClusterFrom(t *testing.T, bin string, nodes, machines int, settings ...string) *testCluster {
 	t.Helper()
 	f := &testCluster{proxyAdmins: make(map[*procs.Process]string)}
-	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	cfg := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	var err error
-	f.nodes, err = procs.NewCluster(cfg, nodes, append([]string{"-allow-flush"}, settings...)...)
+	f.nodes, err = daemons.NewCluster(cfg, nodes, append([]string{"-allow-flush"}, settings...)...)
 	testutil.OK(t, err)
 	f.nodes.KillOnCleanup(t)
 	for _, n := range f.nodes {
@@ -111,7 +112,7 @@ func (f *testCluster) ensureRunning(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	_, err := procs.Start(ctx, f.nodes)
+	_, err := daemons.Start(ctx, f.nodes)
 	testutil.OK(t, err)
 	for i, at := range f.places {
 		testutil.Eventually(t, f.proxies[i].Name+" serves writes", func() bool {
@@ -133,11 +134,11 @@ func (f *testCluster) admin(t *testing.T, args ...string) string {
 }
 
 // waitForLeader waits until the cluster has a leader and returns it.
-func (f *testCluster) waitForLeader(t *testing.T) *procs.Server {
+func (f *testCluster) waitForLeader(t *testing.T) *daemons.Server {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	leader, err := procs.Leader(ctx, f.nodes)
+	leader, err := daemons.Leader(ctx, f.nodes)
 	testutil.OK(t, err)
 	return leader
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -94,8 +95,8 @@ func startMonitoredSite(t *testing.T) *monitoredSite {
 	testutil.OK(t, err)
 	nodeAdmins, proxyAdmin, proxyOwn, nodeRedis := free[:3], free[3], free[4], free[5]
 	s := &monitoredSite{t: t, nodeRedis: nodeRedis}
-	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
-	s.nodes, err = procs.NewCluster(cfg, 3, "-sessions", fmt.Sprint(siteKeyLimit), "-timeout", patientTimeout)
+	cfg := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	s.nodes, err = daemons.NewCluster(cfg, 3, "-sessions", fmt.Sprint(siteKeyLimit), "-timeout", patientTimeout)
 	testutil.OK(t, err)
 	s.nodes.KillOnCleanup(t)
 	for i, n := range s.nodes {

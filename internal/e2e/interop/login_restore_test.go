@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -66,7 +66,7 @@ func TestSealedLoginsSurviveTheLossOfAllDisks(t *testing.T) {
 	checkUsers("after the restore")
 }
 
-func keyFileOf(n *procs.Server) string { return n.Dir + ".key" }
+func keyFileOf(n *daemons.Server) string { return n.Dir + ".key" }
 
 // deliverKeyFile replaces the key file of every node with a copy of source, and sends SIGHUP to the running nodes.
 func (f *testCluster) deliverKeyFile(t *testing.T, source string) {

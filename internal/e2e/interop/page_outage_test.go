@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/keymemory"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -30,9 +31,9 @@ func newPageTest(t *testing.T, flags ...string) *pageTest {
 	admins, err := procs.FreeAddresses(4)
 	testutil.OK(t, err)
 	p := &pageTest{testCluster: new(testCluster), proxyPage: "http://" + admins[3] + "/"}
-	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	cfg := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	for i := range 3 {
-		n, err := procs.NewServer(cfg, fmt.Sprint("sessions-prod-eu-", i+1))
+		n, err := daemons.NewServer(cfg, fmt.Sprint("sessions-prod-eu-", i+1))
 		testutil.OK(t, err)
 		p.nodes = append(p.nodes, n)
 		p.pages = append(p.pages, "http://"+admins[i]+"/")

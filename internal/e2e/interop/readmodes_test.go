@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -58,18 +58,18 @@ func TestReadModes(t *testing.T) {
 
 // startReadMode starts three nodes with the given -reads mode, and a proxy whose list starts with a follower.
 func startReadMode(t *testing.T, mode string) []*pageRoute {
-	nodes, err := procs.NewCluster(procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()},
-		3, "-reads", mode, "-timeout", "60s")
+	config := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	nodes, err := daemons.NewCluster(config, 3, "-reads", mode, "-timeout", "60s")
 	testutil.OK(t, err)
 	nodes.KillOnCleanup(t)
-	addresses := make(map[*procs.Server]string)
+	addresses := make(map[*daemons.Server]string)
 	for _, node := range nodes {
 		addresses[node] = freeAddress(t)
 		node.Command = append(node.Command, "-redis", "IP:"+addresses[node])
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	leader, err := procs.Start(ctx, nodes)
+	leader, err := daemons.Start(ctx, nodes)
 	testutil.OK(t, err)
 	followers := nodes.Without(leader)
 	proxyAddress := freeAddress(t)

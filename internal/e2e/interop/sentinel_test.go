@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -112,14 +112,14 @@ func dialWithPassword(t *testing.T, address string) *workload.Conn {
 const sentinelPassword = "only-for-this-test"
 
 // newSentinelCluster starts three nodes that have Redis ports, and returns the address of each node's Redis port.
-func newSentinelCluster(t *testing.T, flags ...string) (*testCluster, map[*procs.Server]string) {
-	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+func newSentinelCluster(t *testing.T, flags ...string) (*testCluster, map[*daemons.Server]string) {
+	cfg := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	passwordFile := filepath.Join(t.TempDir(), "password")
 	testutil.OK(t, os.WriteFile(passwordFile, []byte(sentinelPassword), 0o600))
-	nodes, err := procs.NewCluster(cfg, 3, flags...)
+	nodes, err := daemons.NewCluster(cfg, 3, flags...)
 	testutil.OK(t, err)
 	nodes.KillOnCleanup(t)
-	addresses := make(map[*procs.Server]string)
+	addresses := make(map[*daemons.Server]string)
 	for _, n := range nodes {
 		addresses[n] = freeEndpoints(t).redis
 		n.Command = append(n.Command, "-redis", "IP:"+addresses[n], "-sentinel", "mymaster",

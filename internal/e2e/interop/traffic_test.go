@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/witness"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -34,8 +35,8 @@ func newSnoopedProxy(t *testing.T) *snoopedProxy {
 	at, err := procs.FreeAddresses(3)
 	testutil.OK(t, err)
 	s := &snoopedProxy{own: at[0], redis: at[1], snoop: at[2], outputFile: filepath.Join(t.TempDir(), "output")}
-	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
-	s.nodes, err = procs.NewCluster(cfg, 1, "-timeout", "60s")
+	cfg := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	s.nodes, err = daemons.NewCluster(cfg, 1, "-timeout", "60s")
 	testutil.OK(t, err)
 	s.nodes.KillOnCleanup(t)
 	s.ensureRunning(t)
@@ -248,11 +249,11 @@ func TestPeerTraffic(t *testing.T) {
 	t.Parallel()
 	var f testCluster
 	var err error
-	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
-	f.nodes, err = procs.NewCluster(cfg, 3)
+	cfg := daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	f.nodes, err = daemons.NewCluster(cfg, 3)
 	testutil.OK(t, err)
 	var peers tap
-	listeners, redis := make(map[*procs.Server]string), make(map[*procs.Server]string)
+	listeners, redis := make(map[*daemons.Server]string), make(map[*daemons.Server]string)
 	for _, n := range f.nodes {
 		listeners[n], redis[n] = n.Peer, freeEndpoints(t).redis
 		n.Peer = peers.listen(t, n.Peer)

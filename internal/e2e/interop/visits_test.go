@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -133,7 +133,7 @@ func checkLeaderFailure(t *testing.T, our *testCluster, visits []*visit) {
 			return nil
 		}
 		t.Logf("%s, while there may be no leader: %v", v.name, err)
-		if _, err := procs.Leader(ctx, our.nodes); err != nil {
+		if _, err := daemons.Leader(ctx, our.nodes); err != nil {
 			return err
 		}
 		for range 10 {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -29,7 +30,7 @@ const sealEpoch = "24h"
 
 // A sizedNode is a dc_server in a cgroup of its own, which limits it to memoryLimit.
 type sizedNode struct {
-	*procs.Server
+	*daemons.Server
 	group   cgroup
 	redis   string // redis is the address of the Redis listener.
 	keyFile string
@@ -73,7 +74,7 @@ func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster 
 func (c *sizedCluster) newNode(name string) *sizedNode {
 	t := c.t
 	group := c.parent.limitedChild(t, name, memoryLimit)
-	server, err := procs.NewServer(procs.Config{
+	server, err := daemons.NewServer(daemons.Config{
 		Program: group.command(filepath.Join(c.bin, "dc_server")),
 		Env:     []string{"GOGC=", "GOMEMLIMIT="}, // The node must derive both from its cgroup.
 		Dir:     c.dir,
@@ -173,7 +174,7 @@ func (n *sizedNode) stop(ctx context.Context, signal syscall.Signal) error {
 	return err
 }
 
-func (c *sizedCluster) servers() (all procs.Cluster) {
+func (c *sizedCluster) servers() (all daemons.Cluster) {
 	for _, n := range c.members {
 		all = append(all, n.Server)
 	}
@@ -205,7 +206,7 @@ func (c *sizedCluster) awaitAll(ctx context.Context, what string, ok func(raftst
 
 // awaitServing waits until every member votes, serves clients, and has applied all earlier writes.
 func (c *sizedCluster) awaitServing(ctx context.Context) error {
-	leader, err := procs.Leader(ctx, c.servers())
+	leader, err := daemons.Leader(ctx, c.servers())
 	if err != nil {
 		return err
 	}

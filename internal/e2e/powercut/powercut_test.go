@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -170,19 +171,19 @@ type host struct {
 	*recording
 	dir   string
 	image string
-	nodes procs.Cluster
+	nodes daemons.Cluster
 	redis []string
 }
 
 func newHost(t *testing.T, sys system, rec *recording) *host {
 	dir := testutil.ShortDir(t)
 	h := &host{t: t, recording: rec, dir: dir, image: filepath.Join(dir, "image")}
-	config := procs.Config{Program: []string{filepath.Join(sys.bin, "dc_server")}, Dir: filepath.Join(dir, "data")}
+	config := daemons.Config{Program: []string{filepath.Join(sys.bin, "dc_server")}, Dir: filepath.Join(dir, "data")}
 	var err error
 	h.redis, err = procs.FreeAddresses(len(nodes))
 	testutil.OK(t, err)
 	for i, name := range nodes {
-		n, err := procs.NewServer(config, name)
+		n, err := daemons.NewServer(config, name)
 		testutil.OK(t, err)
 		n.Flags(rec.flags(config.Dir, name, h.redis[i])...)
 		h.nodes = append(h.nodes, n)

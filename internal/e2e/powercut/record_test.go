@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/ledger"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -255,13 +256,13 @@ func (r *recorder) addRing() {
 	r.whileWriting(func() {
 		r.sh("cd /data; dc_admin seal-key n1.key -add; " +
 			"for n in n2 n3; do cp -p n1.key copy; sync; mv copy $n.key; done; sync; kill -HUP $(cat /tmp/*.pid)")
-		r.awaitStatus("the new key ring", nodes, procs.OlderRingsCanGo)
+		r.awaitStatus("the new key ring", nodes, daemons.OlderRingsCanGo)
 	})
 }
 
 // dropRing removes the old key ring from each node's key file, as soon as the nodes no longer need it.
 func (r *recorder) dropRing() {
-	if !procs.OlderRingsCanGo(r.status("n1")) {
+	if !daemons.OlderRingsCanGo(r.status("n1")) {
 		r.addRing()
 	}
 	r.begin = r.ledger.Now()

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -49,14 +49,14 @@ func TestReplaceAllMachines(t *testing.T) {
 // given number of writes.
 func (s *site) replaceOldest(name string, u *users, slowWrites int64) {
 	t, old := s.t, s.nodes[0]
-	leader, err := procs.Leader(t.Context(), s.nodes)
+	leader, err := daemons.Leader(t.Context(), s.nodes)
 	testutil.OK(t, err)
 	before, err := leader.Status(t.Context())
 	testutil.OK(t, err)
 	began, writesBefore := time.Now(), u.writes.Load()
 	writes := func() int64 { return u.writes.Load() - writesBefore }
 
-	n, err := procs.NewServer(s.config, name)
+	n, err := daemons.NewServer(s.config, name)
 	testutil.OK(t, err)
 	address := n.Peer
 	if slowWrites > 0 {
@@ -92,7 +92,7 @@ func (s *site) replaceOldest(name string, u *users, slowWrites int64) {
 }
 
 // awaitOneCopy waits until the new node n is ready, and checks that it is sent exactly one copy of the state file.
-func (s *site) awaitOneCopy(n, leader *procs.Server) {
+func (s *site) awaitOneCopy(n, leader *daemons.Server) {
 	t := s.t
 	copies, received := 0, int64(0)
 	looks, checks, timeout := time.Tick(10*time.Millisecond), time.Tick(time.Second), time.After(joinTimeout)

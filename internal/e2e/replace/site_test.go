@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
@@ -19,9 +20,9 @@ import (
 type site struct {
 	t       *testing.T
 	bin     string
-	config  procs.Config
+	config  daemons.Config
 	logins  int
-	nodes   procs.Cluster // oldest first
+	nodes   daemons.Cluster // oldest first
 	proxies []*procs.Process
 	sockets []string // the paths of the proxies' Redis sockets
 	// lastIndex is the end of the leader's Raft log. It is updated every second during a join.
@@ -32,17 +33,17 @@ func startSite(t *testing.T, logins int) *site {
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client", "dc_admin")
 	testutil.OK(t, err)
 	s := &site{t: t, bin: bin, logins: logins}
-	s.config = procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: testutil.ShortDir(t),
+	s.config = daemons.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: testutil.ShortDir(t),
 		Env: []string{"GOGC="}} // The programs run with their own garbage collector settings.
 	testutil.OK(t, s.run("certs", "init", s.path("ca")))
-	s.nodes, err = procs.NewCluster(s.config, 3)
+	s.nodes, err = daemons.NewCluster(s.config, 3)
 	testutil.OK(t, err)
 	for _, n := range s.nodes {
 		s.configure(n, "-cluster", s.nodes.Members())
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	_, err = procs.Start(ctx, s.nodes)
+	_, err = daemons.Start(ctx, s.nodes)
 	testutil.OK(t, err)
 	s.updateProxies()
 	s.startProxy("web1")
@@ -53,7 +54,7 @@ func startSite(t *testing.T, logins int) *site {
 func (s *site) path(name string) string { return filepath.Join(s.config.Dir, name) }
 
 // configure gives n a certificate, the settings of all nodes, and flags.
-func (s *site) configure(n *procs.Server, flags ...string) {
+func (s *site) configure(n *daemons.Server, flags ...string) {
 	testutil.OK(s.t, s.run("certs", "new", s.path("ca"), "node", n.Name, "127.0.0.1"))
 	testutil.OK(s.t, n.UseTLS())
 	n.Flags(append(flags, "-certs", s.path("ca/"+n.Name), "-sessions", fmt.Sprint(2*s.logins))...)
@@ -93,11 +94,11 @@ func (s *site) run(args ...string) error {
 }
 
 // admin runs dc_admin on the node n.
-func (s *site) admin(n *procs.Server, args ...string) error {
+func (s *site) admin(n *daemons.Server, args ...string) error {
 	return s.run(append([]string{"-connect", "UNIX:" + filepath.Join(n.Dir, "admin.sock")}, args...)...)
 }
 
-func (s *site) mustAdmin(n *procs.Server, args ...string) {
+func (s *site) mustAdmin(n *daemons.Server, args ...string) {
 	s.t.Helper()
 	testutil.OK(s.t, s.admin(n, args...))
 }

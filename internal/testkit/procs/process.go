@@ -1,6 +1,5 @@
-// Package procs runs servers as child processes, and can start, stop, kill and restart them. A [Process] is any
-// program, a [Server] is a dc_server, and a [Cluster] is a list of servers. The demo, the end-to-end tests and the
-// benchmarks use this package.
+// Package procs runs programs as child processes, and can start, stop, kill and restart them. It also finds free ports
+// for them, and measures their CPU time and memory.
 package procs
 
 import (

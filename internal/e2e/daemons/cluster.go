@@ -1,4 +1,4 @@
-package procs
+package daemons
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -54,9 +55,9 @@ func (c Cluster) Without(s *Server) Cluster {
 
 // Proxy returns a dc_client process, not yet started, that forwards requests to the servers of c. It prefers servers
 // that come earlier in c. bin is the directory of the dc_client binary.
-func (c Cluster) Proxy(name, bin string, flags ...string) *Process {
+func (c Cluster) Proxy(name, bin string, flags ...string) *procs.Process {
 	command := []string{filepath.Join(bin, "dc_client"), "-server", strings.Join(c.Addresses(), ",")}
-	return &Process{Name: name, Command: append(command, flags...)}
+	return &procs.Process{Name: name, Command: append(command, flags...)}
 }
 
 // Kill kills all running servers.
@@ -66,7 +67,7 @@ func (c Cluster) Kill() {
 	}
 }
 
-// KillOnCleanup calls [Process.KillOnCleanup] for every server.
+// KillOnCleanup calls [procs.Process.KillOnCleanup] for every server.
 func (c Cluster) KillOnCleanup(t testing.TB) {
 	for _, s := range c {
 		s.KillOnCleanup(t)

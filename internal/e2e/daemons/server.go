@@ -1,4 +1,6 @@
-package procs
+// Package daemons runs dc_server and dc_client as child processes. A [Server] is a dc_server, and a [Cluster] is a list
+// of servers. The demo, the tests of the built programs and the benchmarks use this package.
+package daemons
 
 import (
 	"context"
@@ -8,13 +10,14 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
 
 // A Server is a dc_server child process, together with its addresses and data directory.
 type Server struct {
-	Process
+	procs.Process
 	Listen wire.Address
 	Peer   string // Peer is the HOST:PORT address reserved for traffic from other nodes.
 	Dir    string // Dir is the data directory.
@@ -31,7 +34,7 @@ type Config struct {
 
 // NewServer returns a server with the given node name and unused loopback ports. It does not start the server.
 func NewServer(cfg Config, name string) (*Server, error) {
-	ports, err := FreeAddresses(2)
+	ports, err := procs.FreeAddresses(2)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +43,7 @@ func NewServer(cfg Config, name string) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Process: Process{Name: name, Env: cfg.Env},
+		Process: procs.Process{Name: name, Env: cfg.Env},
 		Listen:  listen,
 		Peer:    ports[1],
 		Dir:     filepath.Join(cfg.Dir, name),

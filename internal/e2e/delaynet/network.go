@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/wire"
 )
@@ -52,10 +53,10 @@ func (n *Network) Addresses(count int) (listen, public []string, err error) {
 	return listen, public, err
 }
 
-// NewCluster is like procs.NewCluster, but the fields Listen and Peer of each node hold the addresses at which others
+// NewCluster is like daemons.NewCluster, but the fields Listen and Peer of each node hold the addresses at which others
 // reach the node.
-func (n *Network) NewCluster(program, dir string, count int, flags ...string) (procs.Cluster, error) {
-	cluster, err := procs.NewCluster(procs.Config{Program: []string{program}, Dir: dir}, count)
+func (n *Network) NewCluster(program, dir string, count int, flags ...string) (daemons.Cluster, error) {
+	cluster, err := daemons.NewCluster(daemons.Config{Program: []string{program}, Dir: dir}, count)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +76,7 @@ func (n *Network) NewCluster(program, dir string, count int, flags ...string) (p
 
 // DelayClients starts a relay for the client listener of each node, and stores its address in the node's field Listen.
 // The nodes' flags must already be set.
-func (n *Network) DelayClients(cluster procs.Cluster) error {
+func (n *Network) DelayClients(cluster daemons.Cluster) error {
 	for _, s := range cluster {
 		public, err := n.Expose(strings.TrimPrefix(s.Listen.String(), "IP:"))
 		if err != nil {
