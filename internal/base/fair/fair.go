@@ -11,7 +11,7 @@ import (
 )
 
 // Large is the maximum size in bytes of a small request, operation or value. Larger ones use separate queues, so that
-// they do not delay small ones (head-of-line blocking). See docs/internals/architecture.md.
+// they do not delay small ones (head-of-line blocking). See package raftstore/internal/replica/batch.
 const Large = 16 << 10
 
 // Conns is a set of connections that are candidates for eviction, grouped by source address. The zero value is an empty

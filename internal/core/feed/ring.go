@@ -10,6 +10,19 @@
 //  3. A stamp identifies an entry together with all entries before it. The stamp of an index without an entry is the
 //     stamp of the latest entry before that index. [Ring.Read] refuses a position with any other stamp.
 //  4. Bytes in a chunk are never overwritten. So a reader scans without the lock, and never delays the writer.
+//
+// # Design
+//
+// WATCH is a linearizable read that waits for the events after a position (raftstore/feed.go). A position holds an
+// entry's index, a number within that entry, and the stamp. Every node derives the same events from the Raft log, and a
+// node's stamps differ from those of another cluster, and from those before a recovery; see events.go in package state.
+//
+// Servers keep no subscriptions, so a failover is the proxy's ordinary retry of a read, and a slow watcher delays
+// nobody. Pushing events would need its own flow control, heartbeats and resumption. A write copies its key into the
+// ring, and wakes only the watchers whose filters match.
+//
+// A published message is a part of a transaction that causes an event and stores nothing. It therefore gets atomicity,
+// exactly-once retries and encryption from the write path.
 package feed
 
 import (

@@ -3,6 +3,11 @@
 // A command's codes are committed with its change, in the field Notifications of [wire.Part]. The store passes them on
 // in the field Data of [wire.Event], and the subscriber's server turns them into messages. The numbers are part of the
 // protocol and of the Raft log: add new codes at the end, and never renumber.
+//
+// The codes are needed because a commit stores only the final state of each key, which does not say which commands have
+// changed it. A plain SET or DEL remains a STORE or ERASE request, whose codes the store derives. Only watchers that
+// ask for the codes get them. A front end reads a reserved key to learn whether the cluster accepts codes, and asks
+// again once per second until it does.
 package notify
 
 import (

@@ -1,10 +1,3 @@
-// Compare runs the same random scenarios on the programs of two builds, and fails if the new build is clearly worse.
-// Run it with "make compare", which docs/internals/compare.md describes.
-//
-// A seed determines a scenario, which describes a web site and its cluster (scenario.go). A run starts that cluster
-// from one build (cluster.go), sends the site's requests (site.go), and counts outcomes such as lost logins
-// (outcome.go). A scenario in which the new build seems worse is repeated, to tell a loss from noise (verdict.go).
-// Intended losses are listed in accepted.txt (accepted.go).
 package main
 
 import (

@@ -63,7 +63,7 @@ var (
 	leaderChanges = &outcome{name: "leader-changes", margin: noMargin}
 )
 
-// outcomes lists all outcomes in the order of the report. docs/internals/compare.md says what each one counts.
+// outcomes lists all outcomes in the order of the report. The package comment says what each one counts.
 var outcomes = []*outcome{
 	loginsLost, loginsRefused, visitsRefused, locksLost, locksRefused,
 	activeLost, idleLost, botsRefused, sessionsLost, sessionsRefused,

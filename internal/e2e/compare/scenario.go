@@ -15,7 +15,7 @@ type scenario struct {
 	values map[*trait]string
 }
 
-// A trait is one way in which scenarios differ. docs/internals/compare.md says what each value means.
+// A trait is one way in which scenarios differ. The package comment says what each value means.
 type trait struct {
 	name   string
 	values []string // A value that is listed twice is drawn twice as often.

@@ -100,8 +100,8 @@ func TestScenariosMakeSense(t *testing.T) {
 	}
 }
 
-func TestGuideExplainsEveryName(t *testing.T) {
-	guide, err := os.ReadFile(testutil.SourcePath("docs/internals/compare.md"))
+func TestPackageCommentExplainsEveryName(t *testing.T) {
+	comment, err := os.ReadFile("doc.go")
 	testutil.OK(t, err)
 	var names []string
 	for _, trait := range traits {
@@ -111,8 +111,8 @@ func TestGuideExplainsEveryName(t *testing.T) {
 		names = append(names, o.name)
 	}
 	for _, name := range names {
-		if !strings.Contains(string(guide), "`"+name+"`") {
-			t.Errorf("docs/internals/compare.md does not mention `%s`", name)
+		if !strings.Contains(string(comment), `"`+name+`"`) {
+			t.Errorf("doc.go does not mention %q", name)
 		}
 	}
 }

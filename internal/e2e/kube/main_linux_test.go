@@ -1,8 +1,3 @@
-// Package kube tests the Helm chart and the Kubernetes manifest; "make kube-check" runs it.
-//
-// etcd, the API server, the controllers, Helm, kubectl and the distcache programs are real. The type kubelet stands in
-// for the scheduler, the kubelet, DNS and kube-proxy. The whole test runs in its own mount, network and PID namespaces,
-// so it cannot reach any other cluster, and leaves no process or mount behind.
 package kube
 
 import (

@@ -16,8 +16,14 @@
 // Two controls show that these checks can fail: in one the file system ignores fsync, and in the other it sends no
 // flushes to the disk. The test does not model a disk that tears a block of 4 KiB, or that lies about a flush.
 //
+// The activities are the first start, writes, a compaction, a restore, snapshot installations and a purge, each in the
+// scenarios bolt and wal. The scenario seal also adds and drops a key ring, and the scenario freelist has state files
+// large enough to store their freelists. SCENARIOS=wal:snapshot,seal selects a part. MOMENTS sets the number of power
+// cuts per activity, by default 20.
+//
 // "make disk-requests" uses the same guest to count the read requests of a node with little memory.
 //
 // The tests need neither root nor hardware virtualization. They need Debian's packages qemu-system-x86, busybox,
-// e2fsprogs and linux-image-cloud-amd64. The kernel's package may be unpacked with "dpkg -x" instead of installed.
+// e2fsprogs and linux-image-cloud-amd64. The kernel's package may be unpacked with "dpkg -x" instead of installed;
+// KERNEL=DIR then names its directory.
 package powercut

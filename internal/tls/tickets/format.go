@@ -175,6 +175,8 @@ const lighttpdLeadTime = 150 * time.Second
 
 // lighttpd renders lighttpd's key file, which holds one key: the current key, or the next key shortly before it takes
 // effect. lighttpd remembers the last three keys that it has read.
+//
+// The format has times of 32 bits. They wrap in 2106, or in 2038 for a reader that takes them as signed.
 func lighttpd(r Ring, now time.Time) []keyFile {
 	k := r.Current
 	if left := r.Next.From.Sub(now); left <= min(lighttpdLeadTime, r.Next.From.Sub(r.Current.From)/2) {

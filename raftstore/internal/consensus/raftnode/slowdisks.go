@@ -24,6 +24,9 @@ import (
 //     a node notices the loss of its leader, and starts the first election, never changes.
 //  3. A node that grants a pre-vote gives the candidate time for its writes before it campaigns itself. It does so only
 //     once per term, so that a candidate that cannot win does not keep the others from trying.
+//
+// With 600 ms per write, the timeout is 3.6 s instead of the default 0.5 s. It is never shorter than a heartbeat
+// timeout.
 
 const (
 	// electionWrites is the election timeout, in disk writes. An election needs four, and the rest is a margin.

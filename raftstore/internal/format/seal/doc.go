@@ -41,4 +41,9 @@
 // The rings' keys are kept outside the Go heap, in pages that are locked in memory and excluded from core dumps where
 // the system allows it. The heap holds the ciphers of the epochs in use, some chain keys of future epochs and, until
 // the next garbage collection, temporary buffers from reading and writing the key file.
+//
+// # Limits
+//
+// The header and the tag add 45 bytes to each value. A key file may be 5.3 million epochs old, which is 600 years by
+// default, and ten years with epochs of a minute.
 package seal
