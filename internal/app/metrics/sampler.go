@@ -283,8 +283,8 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 	if ran > 0 && waited > 0 {
 		r.Waits = roundTo3Digits(waited / (ran + waited))
 	}
-	if ticks := s.all - before.all; ticks > 0 {
-		r.Busy = roundTo3Digits(min(1, max(0, (s.busy-before.busy)/ticks)))
+	if all := s.all - before.all; all > 0 {
+		r.Busy = roundTo3Digits(min(1, max(0, (s.busy-before.busy)/all)))
 	}
 	r.Busiest, r.BusiestPart = s.busiest(before)
 	return r, protocols
