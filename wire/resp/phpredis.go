@@ -177,7 +177,7 @@ func appendErrorAsArray(dst []byte, failure string) []byte {
 //
 // php-redis 5 continues in database 0 if it lacks a line, or overlooks the end of the connection, so only the last line
 // is unfinished. The other lines end without a carriage return, and the header announces one more element, so that no
-// other library takes the array for a result. Lettuce would do so after a valid header.
+// other library takes the array for a result. With a valid header, Lettuce would accept the array.
 func appendCutArray(dst []byte, failure string, n int) []byte {
 	n = max(n, 1)
 	dst = fmt.Appendf(dst, "*%d", n+1)

@@ -6,7 +6,8 @@ import (
 )
 
 // Unfinished identifies the large transactions (staging.go, pieces.go) and the restore (replace.go) that had staged
-// items at one moment. Staged items are invisible copies, so a client's deletion does not remove them.
+// items when [Machine.Unfinished] was called. Staged items are invisible copies, so a client's deletion does not remove
+// them.
 type Unfinished struct {
 	trees   []treeID
 	pieces  []string // pieces holds the keys of the staged pieces.
