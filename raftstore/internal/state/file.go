@@ -102,7 +102,7 @@ func openFile(path string, empty bool) (*bbolt.DB, error) {
 	if err != nil || !empty {
 		return db, err
 	}
-	err = boltfile.Update(db, path, func(tx *bbolt.Tx) error {
+	err = boltfile.Update(db, func(tx *bbolt.Tx) error {
 		if _, err := tx.CreateBucket(sessionsBucket); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func scattered(t *testing.T) *bbolt.DB {
 
 // rewrite stores n random keys in one transaction.
 func rewrite(db *bbolt.DB, random *rand.Rand, n int) error {
-	return Update(db, db.Path(), func(tx *bbolt.Tx) error {
+	return Update(db, func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(itemsBucket)
 		for ; n > 0 && err == nil; n-- {
 			err = b.Put(binary.BigEndian.AppendUint64(nil, random.Uint64N(400)), make([]byte, random.IntN(300)))
@@ -87,7 +87,7 @@ func TestUpdateDistrustsFreelist(t *testing.T) {
 	for _, offset := range []int{idOffset, overflowOffset} {
 		db := scattered(t)
 		flipInFreelist(t, db, offset, 8)
-		err := Update(db, db.Path(), func(*bbolt.Tx) error { return errors.New("the transaction has run") })
+		err := Update(db, func(*bbolt.Tx) error { return errors.New("the transaction has run") })
 		if !errors.Is(err, ErrDamaged) {
 			t.Errorf("byte %d of the header: got %v, want ErrDamaged", offset, err)
 		}
@@ -96,7 +96,7 @@ func TestUpdateDistrustsFreelist(t *testing.T) {
 		db := scattered(t)
 		flipInFreelist(t, db, pageHeader, mask)
 		db.MaxSize = 1 // This makes the commit fail.
-		err := Update(db, db.Path(), func(tx *bbolt.Tx) error {
+		err := Update(db, func(tx *bbolt.Tx) error {
 			return tx.Bucket(itemsBucket).Put([]byte("large"), make([]byte, 1<<20))
 		})
 		if err == nil || errors.Is(err, ErrDamaged) != (mask != 0) {
@@ -112,7 +112,7 @@ func TestIntactFreelistsPass(t *testing.T) {
 	for _, freePages := range []int{0, longFreelist + 800} {
 		db, random := scattered(t), rand.New(rand.NewPCG(3, 4))
 		resize := func(pages int) error {
-			return Update(db, db.Path(), func(tx *bbolt.Tx) error {
+			return Update(db, func(tx *bbolt.Tx) error {
 				return tx.Bucket(itemsBucket).Put([]byte("large"), make([]byte, pages*minPageSize))
 			})
 		}

@@ -20,7 +20,7 @@ func TestGrowthErrorHasErrno(t *testing.T) {
 	defer db.Close()
 	calls := 0
 	put := func(size int) error {
-		return Update(db, path, func(tx *bbolt.Tx) error {
+		return Update(db, func(tx *bbolt.Tx) error {
 			calls++
 			b, err := tx.CreateBucketIfNotExists([]byte("b"))
 			if err != nil {

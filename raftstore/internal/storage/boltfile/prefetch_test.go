@@ -22,7 +22,7 @@ func TestLeavesOf(t *testing.T) {
 	const items = 2000 // enough for two levels of branch pages
 	key := func(i int) []byte { return binary.BigEndian.AppendUint32([]byte("key"), uint32(i)) }
 	value := func(i int) []byte { return append(append([]byte("value of "), key(i)...), make([]byte, 900)...) }
-	testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error {
+	testutil.OK(t, Update(db, func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucket(name)
 		for i := 0; i < items && err == nil; i++ {
 			err = b.Put(key(i), value(i))
@@ -60,7 +60,7 @@ func TestRequestedPages(t *testing.T) {
 	testutil.OK(t, err)
 	defer db.Close()
 	size := db.Info().PageSize
-	testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error {
+	testutil.OK(t, Update(db, func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucket(name)
 		if err != nil {
 			return err

@@ -26,7 +26,7 @@ func TestReadAhead(t *testing.T) {
 	}
 	for name, sizes := range sizes {
 		value := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, sizes[i]) }
-		testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error {
+		testutil.OK(t, Update(db, func(tx *bbolt.Tx) error {
 			b, err := tx.CreateBucket([]byte(name))
 			for i := 0; i < len(sizes) && err == nil; i++ {
 				err = b.Put(binary.BigEndian.AppendUint32(nil, uint32(i)), value(i))

@@ -18,12 +18,12 @@ func TestUnlink(t *testing.T) {
 	db, err := Open(path)
 	testutil.OK(t, err)
 	defer func() { db.Close() }()
-	testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error {
+	testutil.OK(t, Update(db, func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucket(itemsBucket)
 		testutil.OK(t, err)
 		return PutOutOfLine(b, key, make([]byte, valuePages*os.Getpagesize()))
 	}))
-	testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error { return Unlink(tx.Bucket(itemsBucket), key) }))
+	testutil.OK(t, Update(db, func(tx *bbolt.Tx) error { return Unlink(tx.Bucket(itemsBucket), key) }))
 	freePages := func() int { return int(UsageOf(db).Free) / os.Getpagesize() }
 	if freePages() >= valuePages {
 		t.Error("the value's pages were freed")

@@ -42,7 +42,7 @@ func TestOnlyClosedLargeLogStoresFreelist(t *testing.T) {
 		l = openAt(t, l.path)
 		m.do(t, l, 20)
 		m.check(t, l)
-		if storesFreelist(t, databaseOf(l.BoltStore)) {
+		if storesFreelist(t, l.db) {
 			t.Error("a write has stored a freelist")
 		}
 		closeLog(t, l)

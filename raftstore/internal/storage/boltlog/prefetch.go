@@ -14,15 +14,14 @@ import (
 // page cache. Without prefetch, the deletion would read them one at a time while it holds bbolt's write lock, and every
 // append would wait. prefetch is only an optimization, and ignores errors.
 func (l *Log) prefetch(first, last uint64) {
-	db := databaseOf(l.BoltStore)
-	if db == nil {
+	if l.db == nil {
 		return
 	}
 	var keys [][]byte
 	for index := first; index <= last; index++ {
 		keys = append(keys, binary.BigEndian.AppendUint64(nil, index))
 	}
-	_ = boltfile.View(db, func(tx *bbolt.Tx) error {
+	_ = boltfile.View(l.db, func(tx *bbolt.Tx) error {
 		logs := tx.Bucket([]byte(logsBucket))
 		boltfile.Prefetch(logs, l.path, keys)
 		for _, key := range keys {

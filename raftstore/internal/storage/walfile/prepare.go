@@ -190,7 +190,7 @@ func rotate(db *bbolt.DB, state types.PersistentState, s scan) error {
 	if err != nil {
 		return err
 	}
-	return boltfile.Update(db, db.Path(), func(tx *bbolt.Tx) error {
+	return boltfile.Update(db, func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(metadb.MetaBucket)).Put([]byte(metadb.MetaKey), raw)
 	})
 }
