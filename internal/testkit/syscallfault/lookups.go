@@ -3,9 +3,7 @@
 package syscallfault
 
 import (
-	"runtime"
 	"strings"
-	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -48,22 +46,6 @@ func failLookup(t testing.TB, dir string, nth int, f func()) bool {
 		}
 		return seccomp.Proceed
 	}
-	var running sync.WaitGroup
-	running.Go(func() {
-		runtime.LockOSThread() // The thread ends with this goroutine, and so does its filter.
-		listener, err := seccomp.Install(lookupRules)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		defer listener.Close()
-		running.Go(func() {
-			if err := seccomp.Serve(listener, respond); err != nil {
-				t.Error(err)
-			}
-		})
-		f()
-	})
-	running.Wait()
+	testutil.OK(t, seccomp.Run(lookupRules, respond, f))
 	return count >= nth
 }

@@ -5,7 +5,6 @@ package syscallfault
 import (
 	"fmt"
 	"os"
-	"runtime"
 
 	"golang.org/x/sys/unix"
 
@@ -14,16 +13,7 @@ import (
 
 // Supported returns an error that names the kernel's missing feature if a Disk cannot work here.
 func Supported() error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // The thread ends with this goroutine, and so does its filter.
-		listener, err := seccomp.Install(nil)
-		if err == nil {
-			err = listener.Close()
-		}
-		done <- err
-	}()
-	if err := <-done; err != nil {
+	if err := seccomp.Supported(); err != nil {
 		return err
 	}
 	self, err := unix.PidfdOpen(os.Getpid(), 0)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -33,38 +32,20 @@ type FileCall struct {
 // [Missing] before Linux 5.19.
 func Intercept(t testing.TB, decide func(FileCall) unix.Errno, f func()) {
 	t.Helper()
+	if err := seccomp.Supported(); err != nil {
+		Missing(t, "%v", err)
+	}
 	var rules []seccomp.Rule
 	for number := range interceptedCalls {
 		rules = append(rules, seccomp.Rule{Number: number})
 	}
-	var listener *os.File
-	var err error
-	installed, done, served := make(chan struct{}), make(chan struct{}), make(chan error)
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // A filter cannot be removed, so the thread stays locked and ends with the goroutine.
-		listener, err = seccomp.Install(rules)
-		close(installed)
-		if err == nil {
-			f()
+	OK(t, seccomp.Run(rules, func(n *seccomp.Notification) seccomp.Response {
+		path, _ := os.Readlink(fmt.Sprint("/proc/self/fd/", n.Args[0]))
+		if errno := decide(FileCall{interceptedCalls[n.Number], filepath.Base(path)}); errno != 0 {
+			return seccomp.Result(0, errno)
 		}
-	}()
-	<-installed
-	if err != nil {
-		Missing(t, "%v", err)
-	}
-	go func() {
-		served <- seccomp.Serve(listener, func(n *seccomp.Notification) seccomp.Response {
-			path, _ := os.Readlink(fmt.Sprint("/proc/self/fd/", n.Args[0]))
-			if errno := decide(FileCall{interceptedCalls[n.Number], filepath.Base(path)}); errno != 0 {
-				return seccomp.Result(0, errno)
-			}
-			return seccomp.Proceed
-		})
-	}()
-	<-done
-	listener.Close()
-	OK(t, <-served)
+		return seccomp.Proceed
+	}, f))
 }
 
 // FailCall runs f, and fails the nth occurrence of call with errno; see [Intercept]. It reports whether f has made that
