@@ -15,8 +15,8 @@ const workerIdle = 10 * time.Second
 // workers is a goroutine pool. Reusing goroutines avoids growing a new stack for each task. Idle workers are reused in
 // LIFO order, so surplus workers stay idle and eventually exit.
 //
-// Without the pool, a short script costs 1.1 to 1.15 times the CPU time, because its stack is deep. A SET costs about
-// 1.03 times as much.
+// Without the pool, a short script costs 1.2 to 1.3 times the CPU time on a single node, because its stack is deep. It
+// costs 1.05 to 1.2 times as much on three nodes together. A GET or SET costs about 1.05 times as much.
 type workers struct {
 	wg sync.WaitGroup // counts the worker goroutines
 
