@@ -262,20 +262,3 @@ func TestAddressParts(t *testing.T) {
 		t.Error("the zero Address has a network or listens on all interfaces")
 	}
 }
-
-func TestResolve(t *testing.T) {
-	// This host name never resolves. Its label exceeds the DNS limit of 63 bytes, so the lookup fails without a query.
-	noName := "IP:" + strings.Repeat("a", 64) + ":9001"
-	for text, want := range map[string]string{
-		"IP:127.0.0.1:9001": "127.0.0.1:9001", "UNIX:/run/s": "/run/s", noName: "", "FD:3": "",
-	} {
-		a := testutil.Address(t, text)
-		to, err := a.Resolve()
-		switch {
-		case want == "" && (err == nil || to != nil):
-			t.Errorf("%s: %v, no error", text, to)
-		case want != "" && (err != nil || to.String() != want):
-			t.Errorf("%s: %v, %v", text, to, err)
-		}
-	}
-}

@@ -11,8 +11,9 @@ const (
 	IfVersion If = 3 // fails with NotOK if the record does not exist, or OtherVersion on a mismatch
 )
 
-// A Condition makes a STORE or ERASE depend on the current state of the record, for example for compare-and-swap. The
-// zero Condition always holds. Erasing a missing record returns NotOK regardless of the condition.
+// A Condition makes a Put, an Erase or a [Part] depend on the current state of the record, for example for
+// compare-and-swap. The zero Condition always holds. Erasing a missing record returns NotOK regardless of the
+// condition.
 type Condition struct {
 	If      If
 	Version uint64 // the expected version for IfVersion; it must be 0 with Always

@@ -110,16 +110,14 @@ func (e Event) String() string { return e.Position.String() + " " + e.Kind.Strin
 // AnyDB is the database number with which a [Filter] selects the records of all databases.
 const AnyDB = 255
 
-// A Filter selects events. An event matches if it meets the conditions of all fields.
+// A Filter selects events. An event matches if it meets the conditions of all fields. A watcher may have up to 256
+// filters.
 type Filter struct {
 	Kinds  Kinds  // the kinds to select
 	DB     uint8  // the database, or AnyDB; ignored for sessions
 	Prefix string // the start of the key, channel or session ID; ignored for Emptied and SessionsEmptied
 	Exact  bool   // whether Prefix must be the whole key
 }
-
-// Matches reports whether f selects an event with the given kind, database and key.
-func (f *Filter) Matches(kind Kinds, db uint8, key string) bool { return matches(f, kind, db, key) }
 
 // MatchesAny reports whether any of the filters selects an event with the given kind, database and key.
 func MatchesAny[K string | []byte](filters []Filter, kind Kinds, db uint8, key K) bool {

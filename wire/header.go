@@ -6,7 +6,8 @@ import (
 	"github.com/distcache/distcache/internal/base/framing"
 )
 
-// Rules specifies which messages are valid in one direction of a connection.
+// Rules specifies which messages are valid in one direction of a connection. Most programs need only [Requests] or
+// [Responses].
 type Rules struct {
 	Response   bool  // whether the messages are responses rather than requests
 	Class      Class // the class of operations that is allowed on the connection
@@ -102,7 +103,7 @@ func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err err
 		return 0, framing.ErrVersion
 	case n > 1 && b[1] != framing.Version&0xff:
 		return 1, framing.ErrVersion
-	case n > 4 && b[4] != boolByte(r.Response):
+	case n > 4 && b[4] != framing.BoolByte(r.Response):
 		return 4, framing.ErrDirection
 	}
 	if at := uidMismatchOffset(b, prev); at > 0 {

@@ -30,10 +30,10 @@ func AppendAdd(dst, id, data []byte, timeout time.Duration) []byte {
 	return append(dst, data...)
 }
 
-// ParseAdd decodes and validates the payload of an ADD request. id and data alias payload. The error is either
-// ErrShortAdd, after which the connection must be closed, or a [Status] to send as the response.
+// ParseAdd decodes and validates the payload of an ADD request. id and data alias payload. The error either
+// matches [ErrCorrupt], after which the connection must be closed, or is a [Status] to send as the response.
 func ParseAdd(payload []byte) (id, data []byte, timeout time.Duration, err error) {
-	if id, data, timeout, err = SplitAdd(payload); err == nil {
+	if id, data, timeout, err = splitAdd(payload); err == nil {
 		err = CheckAdd(id, data, timeout)
 	}
 	if err != nil {
@@ -42,8 +42,8 @@ func ParseAdd(payload []byte) (id, data []byte, timeout time.Duration, err error
 	return id, data, timeout, nil
 }
 
-// SplitAdd is like [ParseAdd], but does not enforce the size limits of the ID and the data.
-func SplitAdd(payload []byte) (id, data []byte, timeout time.Duration, err error) {
+// splitAdd is like [ParseAdd], but does not enforce the size limits of the ID and the data.
+func splitAdd(payload []byte) (id, data []byte, timeout time.Duration, err error) {
 	if len(payload) < framing.AddOverhead {
 		return nil, nil, 0, framing.ErrShortAdd
 	}

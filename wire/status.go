@@ -34,17 +34,17 @@ const (
 	OtherVersion Status = 105
 	// UnknownRequest means that the server does not support the operation. A newer version may.
 	UnknownRequest Status = 106
-	// OtherType means that the key of a LOAD request holds a Redis collection, such as a list, instead of a string.
-	// For a CHANGE request, it means that a [DoTouch] part was refused.
+	// OtherType means that the key of a Load holds a Redis collection, such as a list, instead of a string.
+	// For a transaction, it means that a [DoTouch] part was refused.
 	OtherType Status = 107
-	// Full means that a CHANGE request was rejected because the store is full. Nothing was changed.
+	// Full means that a transaction was rejected because the store is full. Nothing was changed.
 	Full Status = 108
-	// UnknownClient means that the client ID in a ONCE request has expired after a long idle period. The write was not
-	// executed, and the client must register again.
+	// UnknownClient means that the client ID in a write's [Identity] has expired after a long idle period. The write
+	// was not executed, and the client must register again.
 	UnknownClient Status = 109
-	// Missed means that the server cannot supply all events after the position in a WATCH request.
+	// Missed means that the server cannot supply all events after a watcher's [Position].
 	Missed Status = 110
-	// Denied means that the cluster's access rules do not allow the request, or that a WATCH request asked for events
+	// Denied means that the cluster's access rules do not allow the request, or that a watcher asked for events
 	// about sessions, which this server does not reveal. The request had no effect.
 	Denied Status = 111
 )

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A UnixListener is the listener that [Address.Listen] returns for a unix socket.
-type UnixListener struct {
+// A unixListener is the listener that [Address.Listen] returns for a unix socket.
+type unixListener struct {
 	*net.UnixListener
 	path     string
 	fileInfo os.FileInfo // identifies the socket file that this listener created; nil if unknown
@@ -23,7 +23,7 @@ type UnixListener struct {
 }
 
 // Close closes the listener and removes the socket file, unless another file has replaced it.
-func (l *UnixListener) Close() error {
+func (l *unixListener) Close() error {
 	// Remove the socket file before closing the socket. While the socket is open, no other process replaces the file as
 	// stale, and the file's inode number cannot be reused.
 	l.once.Do(func() {
@@ -44,7 +44,7 @@ func bindUnix(ctx context.Context, path string) (net.Listener, error) {
 	ul := l.(*net.UnixListener)
 	ul.SetUnlinkOnClose(false)
 	made, _ := os.Lstat(path)
-	return &UnixListener{UnixListener: ul, path: path, fileInfo: made}, nil
+	return &unixListener{UnixListener: ul, path: path, fileInfo: made}, nil
 }
 
 // listenUnix listens on the Unix socket at path. It replaces a stale socket file, on which no process listens.

@@ -1,5 +1,5 @@
-// Package framing defines the sizes of the distcache protocol's frames, and an error for each way to violate its rules.
-// Package wire is built on it, and exports only what other programs need.
+// Package framing encodes the distcache protocol's frames, and defines their sizes and an error for each way to violate
+// their rules. Package wire is built on it, and exports only what other programs need.
 package framing
 
 // Version and PatchLevel form the proto_level field of the frames that this package writes. Incoming frames must have

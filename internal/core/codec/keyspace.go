@@ -16,7 +16,7 @@ import (
 //	        return roots as they are stored,         in ms (2^64-1: no expiry), u32 flags, u32 length, value
 //	        bit 8: the read is tentative);
 //	        per key: u8 database, u8 length, key
-//	CHANGE  a sequence of parts; see Part            u64 version
+//	CHANGE  a sequence of parts; see AppendPart      u64 version
 //	SCAN    u8 database, u64 cursor, u32 count,      u64 next cursor; per key: u8 type, u8 length, key
 //	        prefix
 //	COUNT   empty                                    per database: u64 records, u64 records with an expiry,

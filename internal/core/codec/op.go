@@ -10,18 +10,23 @@ import (
 // the original protocol, and listeners for clients reject it. Package raftstore defines its operations.
 const ClassPeer wire.Class = 0x70
 
+// Package internal/core/forward defines these operations, and exports them as OpExecute and OpSettle.
+const (
+	opExecute = OpWatch + 1
+	opSettle  = OpWatch + 2
+)
+
 const (
 	// UserOps is the number of operations in ClassUser.
 	UserOps = 4
-	// ClientOps is the number of basic operations: ADD, GET, REMOVE, HAVE, LOAD, STORE, ERASE and CLEAR. It must never
-	// change, because it is the length of exported array types in several packages.
+	// ClientOps is the number of basic operations: ADD, GET, REMOVE, HAVE, LOAD, STORE, ERASE and CLEAR.
 	ClientOps = UserOps + StateOps
 )
 
 // IsWrite reports whether the operation modifies sessions or records.
 func IsWrite(o wire.Op) bool {
 	switch o {
-	case wire.OpAdd, wire.OpRemove, OpStore, OpErase, OpClear, OpChange, OpWatch + 1, OpWatch + 2: // EXECUTE and SETTLE
+	case wire.OpAdd, wire.OpRemove, OpStore, OpErase, OpClear, OpChange, opExecute, opSettle:
 		return true
 	}
 	return false

@@ -50,7 +50,16 @@ func CheckPart(p *wire.Part) error {
 }
 
 // AppendPart appends the encoding of p, one element of a CHANGE request, to dst. The caller must have validated p with
-// [CheckPart] or [CheckWidePart].
+// [CheckPart] or [CheckWidePart]. The encoding is:
+//
+//	u8 action; with bit 0x80, a store keeps the record's current expiry; bit 0x20 is Record.Drains or Part.Moved
+//	u8 database + type*16; see PackDB and EncodeType
+//	u8 condition; IfVersion is followed by the u64 version
+//	u8 key length, key; the length 255 is followed by the real length as a u16
+//	if the action has the bit 0x08: u8 number of notifications, their codes
+//	for DoStore and DoTouch: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
+//	(if the timeout has its highest bit set, the u64 Record.ExpiresAt comes before the value)
+//	for DoPublish only: u32 length, value
 func AppendPart(dst []byte, p *wire.Part) []byte {
 	do := byte(p.Do)
 	if p.KeepExpiry {

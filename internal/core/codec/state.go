@@ -86,7 +86,7 @@ const noExpiry = math.MaxUint64
 // AppendLoad appends the payload of a LOAD request to dst. If value is false, the request asks only for the record's
 // metadata.
 func AppendLoad(dst, key []byte, value bool) []byte {
-	return append(append(dst, boolByte(value)), key...)
+	return append(append(dst, framing.BoolByte(value)), key...)
 }
 
 // ParseLoad decodes the payload of a LOAD request. value reports whether the client wants the record's value.
@@ -207,11 +207,4 @@ func splitStatus(b []byte) (rest []byte, err error) {
 		return nil, wire.Disconnected
 	}
 	return b[1:], wire.Status(b[0]).Err()
-}
-
-func boolByte(b bool) byte {
-	if b {
-		return 1
-	}
-	return 0
 }

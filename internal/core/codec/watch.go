@@ -75,7 +75,7 @@ func AppendWatch(dst []byte, w *Watch) []byte {
 	}
 	dst = binary.BigEndian.AppendUint16(dst, wait)
 	for _, f := range w.Filters {
-		dst = append(binary.BigEndian.AppendUint16(dst, uint16(f.Kinds)), boolByte(f.Exact))
+		dst = append(binary.BigEndian.AppendUint16(dst, uint16(f.Kinds)), framing.BoolByte(f.Exact))
 		dst = AppendName(dst, f.DB, f.Prefix)
 	}
 	return dst
