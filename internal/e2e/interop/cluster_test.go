@@ -1,5 +1,3 @@
-// Package interop contains only tests. They run unmodified third-party programs, as packaged by Debian, with distcache
-// in place of memcached, Redis and sessiond. docs/quickstart.md links to the settings that they use.
 package interop
 
 import (
