@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -50,14 +52,12 @@ func TestFailureCleansUp(t *testing.T) {
 }
 
 func TestWithheld(t *testing.T) {
-	before := parseMachineTime("cpu  100 0 50 1000 10 0 5 20 70 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n")
-	after := parseMachineTime("cpu  200 5 75 1040 10 0 5 50 99 0\n")
+	before := machineTimeOf(procfs.CPUStat{User: 100, System: 50, Idle: 1000, Iowait: 10, Steal: 20, Guest: 70})
+	after := machineTimeOf(procfs.CPUStat{User: 200, Nice: 5, System: 75, Idle: 1040, Iowait: 10, Steal: 50, Guest: 99})
 	if got := after.since(before).withheld(); got != 15 {
 		t.Errorf("%v %% were withheld, want 15", got)
 	}
-	for _, stat := range []string{"", "cpu 1 2 3 4", "cpu 1 2 3 4 5 6 7 x"} {
-		if got := parseMachineTime(stat).withheld(); !math.IsNaN(got) {
-			t.Errorf("%q: got %v, want unknown", stat, got)
-		}
+	if got := (machineTime{}).withheld(); !math.IsNaN(got) {
+		t.Errorf("without statistics: got %v, want unknown", got)
 	}
 }

@@ -3,9 +3,9 @@ package main
 import (
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
@@ -83,29 +83,23 @@ func (u cpuUsage) perOperation(leader int, operations float64) processCost {
 	return cost
 }
 
-// A machineTime holds the time of all CPUs together, in clock ticks. Steal time is the time in which a virtual CPU had
+// A machineTime holds the time of all CPUs together, in seconds. Steal time is the time in which a virtual CPU had
 // work to do, but the hypervisor ran something else.
-type machineTime struct{ steal, total uint64 }
+type machineTime struct{ steal, total float64 }
 
 // readMachineTime returns the time since the machine's boot, or zero if the system does not report it.
-func readMachineTime() machineTime { return parseMachineTime(readText("/proc/stat")) }
+func readMachineTime() machineTime {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return machineTime{}
+	}
+	stat, _ := fs.Stat() // A failure leaves zeros.
+	return machineTimeOf(stat.CPUTotal)
+}
 
-// parseMachineTime parses /proc/stat. Its first line is "cpu", and then user, nice, system, idle, iowait, irq, softirq
-// and steal time. The later fields are included in the first two.
-func parseMachineTime(stat string) (t machineTime) {
-	line, _, _ := strings.Cut(stat, "\n")
-	fields := strings.Fields(line)
-	if len(fields) < 9 || fields[0] != "cpu" {
-		return t
-	}
-	for _, field := range fields[1:9] {
-		ticks, err := strconv.ParseUint(field, 10, 64)
-		if err != nil {
-			return machineTime{}
-		}
-		t = machineTime{steal: ticks, total: t.total + ticks}
-	}
-	return t
+// machineTimeOf adds up the times in c. It leaves out the time of guests, which User and Nice include.
+func machineTimeOf(c procfs.CPUStat) machineTime {
+	return machineTime{c.Steal, c.User + c.Nice + c.System + c.Idle + c.Iowait + c.IRQ + c.SoftIRQ + c.Steal}
 }
 
 func (t machineTime) since(earlier machineTime) machineTime {
@@ -117,7 +111,7 @@ func (t machineTime) withheld() float64 {
 	if t.total == 0 {
 		return unknown
 	}
-	return 100 * float64(t.steal) / float64(t.total)
+	return 100 * t.steal / t.total
 }
 
 // withheldMark returns the line of a report that marks a measurement, or no line if little time was withheld during it.

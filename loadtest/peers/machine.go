@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // describeMachine returns the report lines that describe the CPU, the disk and the version of each contestant.
@@ -62,7 +64,8 @@ func disk(dir string) string {
 		dir = real
 	}
 	line := "files in " + dir
-	kind, source := mountOf(readText("/proc/self/mountinfo"), dir)
+	mounts, _ := procfs.GetMounts() // Other systems have no such list.
+	kind, source := mountOf(mounts, dir)
 	if kind != "" {
 		line += ", " + kind + " on " + source
 	}
@@ -88,21 +91,14 @@ func cpuModel(text string) string {
 	return ""
 }
 
-// mountOf returns the type and the device of the file system that holds path, given the contents of
-// /proc/self/mountinfo. If several mounts have the same mount point, the last one wins.
-func mountOf(text, path string) (kind, source string) {
+// mountOf returns the type and the device of the file system that holds path. If several mounts have the same mount
+// point, the last one wins.
+func mountOf(mounts []*procfs.MountInfo, path string) (kind, source string) {
 	longest := -1
-	for line := range strings.Lines(text) {
-		before, after, found := strings.Cut(line, " - ")
-		fields, more := strings.Fields(before), strings.Fields(after)
-		if !found || len(fields) < 5 || len(more) < 2 {
-			continue
-		}
-		point := strings.TrimSuffix(fields[4], "/")
+	for _, m := range mounts {
+		point := strings.TrimSuffix(m.MountPoint, "/")
 		if (path == point || strings.HasPrefix(path, point+"/")) && len(point) >= longest {
-			longest = len(point)
-			kind = more[0]
-			source = more[1]
+			longest, kind, source = len(point), m.FSType, m.Source
 		}
 	}
 	return kind, source

@@ -2,10 +2,10 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 const (
@@ -71,17 +71,12 @@ func cpuPercent(l *lab, systems []*system) (percent []float64) {
 // statistics, because procs.Usage counts in steps of 10 ms, which is too coarse here.
 func (s *system) cpuTime() (total time.Duration) {
 	for _, p := range slices.Concat(s.servers, s.proxies) {
-		files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.Pid())) // The pattern is valid.
-		if len(files) == 0 {
-			s.check(fmt.Errorf("/proc has no scheduler statistics for %s", p.Name))
-		}
-		for _, file := range files {
-			var nanoseconds int64
-			text, err := os.ReadFile(file)
+		threads, err := procfs.AllThreads(p.Pid())
+		s.check(err)
+		for _, thread := range threads {
+			stat, err := thread.Schedstat()
 			s.check(err)
-			_, err = fmt.Sscan(string(text), &nanoseconds)
-			s.check(err)
-			total += time.Duration(nanoseconds)
+			total += time.Duration(stat.RunningNanoseconds)
 		}
 	}
 	return total

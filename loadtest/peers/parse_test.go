@@ -1,6 +1,10 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/prometheus/procfs"
+)
 
 func TestParseDisk(t *testing.T) {
 	got, err := parseDisk("  100 2 3000 4   50 6 7000 8 0 9 10\n")
@@ -15,12 +19,12 @@ func TestParseDisk(t *testing.T) {
 }
 
 func TestMountOf(t *testing.T) {
-	const mounts = `26 1 254:0 / / rw,relatime - ext4 /dev/vda rw
-27 26 0:21 / /tmp rw,nosuid shared:5 master:3 - tmpfs tmpfs rw
-28 26 8:1 / /srv/data rw - xfs /dev/sda1 rw
-29 26 8:2 / /srv/data rw - btrfs /dev/sda2 rw
-bad line
-`
+	mounts := []*procfs.MountInfo{
+		{MountPoint: "/", FSType: "ext4", Source: "/dev/vda"},
+		{MountPoint: "/tmp", FSType: "tmpfs", Source: "tmpfs"},
+		{MountPoint: "/srv/data", FSType: "xfs", Source: "/dev/sda1"},
+		{MountPoint: "/srv/data", FSType: "btrfs", Source: "/dev/sda2"},
+	}
 	for path, want := range map[string]string{
 		"/home/me": "ext4 /dev/vda", "/": "ext4 /dev/vda", "/tmp": "tmpfs tmpfs", "/tmp/x": "tmpfs tmpfs",
 		"/tmpx": "ext4 /dev/vda", "/srv/data/x": "btrfs /dev/sda2", "/srv": "ext4 /dev/vda",
@@ -30,7 +34,7 @@ bad line
 			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
 	}
-	if kind, _ := mountOf("", "/tmp"); kind != "" {
+	if kind, _ := mountOf(nil, "/tmp"); kind != "" {
 		t.Errorf("without mounts: got %s, want no file system", kind)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// cgroupRoot is where dc_server looks for its memory limit.
+// cgroupRoot is where the cgroup file systems are usually mounted.
 const cgroupRoot = "/sys/fs/cgroup"
 
 // A cgroup is a Linux control group that has the memory controller.

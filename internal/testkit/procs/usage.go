@@ -1,13 +1,13 @@
 package procs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"runtime"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // procTick is the unit of CPU times in /proc. It is 1/USER_HZ, and USER_HZ is 100 on every platform that Go supports.
@@ -29,82 +29,42 @@ func (p *Process) Usage() (Usage, error) {
 	if runtime.GOOS != "linux" {
 		return Usage{}, fmt.Errorf("process resource usage is available only on Linux: %w", errors.ErrUnsupported)
 	}
-	var texts [3]string
-	for i, name := range []string{"stat", "status", "io"} {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.Pid(), name))
-		if err != nil {
-			return Usage{}, err
-		}
-		texts[i] = string(b)
+	proc, err := procfs.NewProc(p.Pid())
+	if err != nil {
+		return Usage{}, err
 	}
-	return parseUsage(texts[0], texts[1], texts[2])
+	return usageOf(proc)
+}
+
+func usageOf(proc procfs.Proc) (Usage, error) {
+	stat, statErr := proc.Stat()
+	status, statusErr := proc.NewStatus()
+	io, ioErr := proc.IO()
+	if err := cmp.Or(statErr, statusErr, ioErr); err != nil {
+		return Usage{}, err
+	}
+	return Usage{
+		CPU:     (time.Duration(stat.UTime+stat.STime) + time.Duration(stat.CUTime+stat.CSTime)) * procTick,
+		Anon:    int64(status.RssAnon),
+		File:    int64(status.RssFile),
+		Written: int64(io.WriteBytes),
+		Faults:  int64(stat.MajFlt),
+	}, nil
 }
 
 // WakeUps returns how often the threads of the running process have been scheduled onto a CPU, which is the number of
 // their context switches. It works only on Linux.
 func (p *Process) WakeUps() (sum int64, err error) {
-	dir := fmt.Sprintf("/proc/%d/task", p.Pid())
-	threads, err := os.ReadDir(dir)
+	threads, err := procfs.AllThreads(p.Pid())
 	if err != nil {
 		return 0, err
 	}
 	for _, thread := range threads {
-		status, err := os.ReadFile(dir + "/" + thread.Name() + "/status")
+		status, err := thread.NewStatus()
 		if err != nil {
 			return 0, err
 		}
-		for _, name := range []string{"voluntary_ctxt_switches", "nonvoluntary_ctxt_switches"} {
-			n, err := parseField(string(status), name)
-			if err != nil {
-				return 0, err
-			}
-			sum += n
-		}
+		sum += int64(status.TotalCtxtSwitches())
 	}
 	return sum, nil
-}
-
-func parseUsage(stat, status, io string) (u Usage, err error) {
-	// Skip past the second field, the program name in parentheses, which may contain spaces and parentheses.
-	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-	if len(fields) < 15 {
-		return u, fmt.Errorf("stat has %d fields after the program name", len(fields))
-	}
-	for i, field := range append(fields[11:15:15], fields[9]) { // the fields utime, stime, cutime, cstime and majflt
-		n, err := strconv.ParseInt(field, 10, 64)
-		switch {
-		case err != nil:
-			return u, err
-		case i == 4:
-			u.Faults = n
-		default:
-			u.CPU += time.Duration(n) * procTick
-		}
-	}
-	if u.Anon, err = parseField(status, "RssAnon"); err != nil {
-		return u, err
-	}
-	if u.File, err = parseField(status, "RssFile"); err != nil {
-		return u, err
-	}
-	u.Written, err = parseField(io, "write_bytes")
-	return u, err
-}
-
-// parseField finds the line "name: 12" or "name: 12 kB" in text and returns its value. A value in kB is converted to
-// bytes.
-func parseField(text, name string) (int64, error) {
-	for line := range strings.Lines(text) {
-		key, value, _ := strings.Cut(line, ":")
-		if key != name {
-			continue
-		}
-		digits, unit, _ := strings.Cut(strings.TrimSpace(value), " ")
-		n, err := strconv.ParseInt(digits, 10, 64)
-		if unit == "kB" {
-			n <<= 10
-		}
-		return n, err
-	}
-	return 0, fmt.Errorf("field %s not found", name)
 }
