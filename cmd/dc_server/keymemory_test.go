@@ -42,6 +42,8 @@ func TestDefaultLimitsOnKeys(t *testing.T) {
 func TestCheckStoreFits(t *testing.T) {
 	t.Setenv("GOGC", "") // With GOGC, there is no ballast.
 	const small, large = "-memory-limit 64MiB", "-memory-limit 512MiB"
+	fullDisks := raftstore.Status{Sessions: 1000, Limit: 1_000_000}
+	fullDisks.DiskLimit = 1 << 30
 	for name, c := range map[string]struct {
 		flags        string
 		status       raftstore.Status
@@ -54,6 +56,9 @@ func TestCheckStoreFits(t *testing.T) {
 		"already refuses":    {small, raftstore.Status{Sessions: 80_000}, false, false},
 		"keeps evicting": {small + " -max-bytes 1GiB", raftstore.Status{Sessions: 80_000, Limit: 1_000_000},
 			false, false},
+		"full disks":                {large, fullDisks, true, false},
+		"full disks with -sessions": {large + " -sessions 1000000", fullDisks, false, false},
+		"full disks without limits": {large + " -sessions 0", fullDisks, false, false},
 	} {
 		var log strings.Builder
 		err := parseWith(t, c.flags).checkStoreFits(c.status, slog.New(slog.NewTextHandler(&log, nil)))

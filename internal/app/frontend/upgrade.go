@@ -29,16 +29,25 @@ type offer struct {
 	ticketKeys bool // whether it is a release before 0.18.0, and shows ticket keys
 }
 
-// inspect asks the program that listens on at, an address of this machine. It cannot reach a TLS address or an
-// inherited socket.
-func inspect(ctx context.Context, at wire.Address) offer {
-	if at.Secure() || at.Network() == "fd" {
-		return offer{}
+// localAddress returns the address at which -check reaches the listener at, an address of this machine. It returns
+// false for a TLS address or an inherited socket.
+func localAddress(at wire.Address) (wire.Address, bool) {
+	switch {
+	case at.Secure() || at.Network() == "fd":
+		return at, false
+	case at.AllInterfaces() && at.Family() == 6:
+		return at.At(netip.IPv6Loopback()), true
+	case at.AllInterfaces():
+		return at.At(netip.AddrFrom4([4]byte{127, 0, 0, 1})), true
 	}
-	if at.AllInterfaces() && at.Family() == 6 {
-		at = at.At(netip.IPv6Loopback())
-	} else if at.AllInterfaces() {
-		at = at.At(netip.AddrFrom4([4]byte{127, 0, 0, 1}))
+	return at, true
+}
+
+// inspect asks the program that listens on at, an address of this machine.
+func inspect(ctx context.Context, at wire.Address) offer {
+	at, isReachable := localAddress(at)
+	if !isReachable {
+		return offer{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
