@@ -9,13 +9,13 @@ import (
 // This file tells a node's front ends when the node is cut off, so that they can fence off late writes; see
 // internal/core/serve/absence.go.
 
-var _ serve.Member = forwarder{}
+var _ serve.Member = storeExtension{}
 
 // HasOtherVoters implements [serve.Member].
-func (f forwarder) HasOtherVoters() bool { return !f.node.Load().Raft.SoleVoter() }
+func (s storeExtension) HasOtherVoters() bool { return !s.node.Load().Raft.SoleVoter() }
 
 // LeaderlessSince implements [serve.Member].
-func (f forwarder) LeaderlessSince() time.Time { return f.node.Load().catchUp.Load().leaderlessSince }
+func (s storeExtension) LeaderlessSince() time.Time { return s.node.Load().catchUp.Load().leaderlessSince }
 
 // noteLeaderless records the result err of a readiness check that began at the given time.
 func (n *node) noteLeaderless(began time.Time, err error) {
