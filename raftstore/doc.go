@@ -18,7 +18,7 @@
 //   - [Store.Join] and [Store.Leave] change the membership, and [Store.Stepdown] prepares a shutdown.
 //
 // Most other names implement the commands of dc_admin, or optional interfaces that the servers call. Some serve only
-// this module's own programs, such as [Store.AccessGuard], [Store.ClusterInfo], [Store.Topology], [Store.SetRecent] and
+// this module's own programs, such as [Store.Topology], [Store.SetRecent] and
 // [DirectoriesLost]. They stay compatible, but other programs can ignore them.
 //
 // # Starting a cluster

@@ -2,11 +2,12 @@ package raftstore
 
 import "github.com/distcache/distcache/internal/core/symptom"
 
-func init() {
-	symptom.Overloads = func(store any) uint64 {
-		if n := store.(*Store).node.Load(); n != nil {
-			return n.Batcher.Overloads()
-		}
-		return 0
+var _ symptom.OverloadCounter = storeExtension{}
+
+// Overloads implements [symptom.OverloadCounter].
+func (s storeExtension) Overloads() uint64 {
+	if n := s.node.Load(); n != nil {
+		return n.Batcher.Overloads()
 	}
+	return 0
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/inspect"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/storetest"
@@ -194,7 +195,7 @@ func compareStreams(t *testing.T, reference string, seed uint64) {
 					want[i][at:])
 			}
 		}
-		pages, err := m.ListPages(t.Context(), 0)
+		pages, err := inspect.Of(m).ListPages(t.Context(), 0)
 		testutil.OK(t, err)
 		if paged != (len(pages) > 0) {
 			paged, conversions = !paged, conversions+1
@@ -251,7 +252,7 @@ func TestStreamLargerThanOneValue(t *testing.T) {
 	testutil.OK(t, storetest.CheckPages(t.Context(), m))
 	c.want("XDEL s 400", ":1")
 	c.want("XGROUP DELCONSUMER s g c", ":400")
-	if pages, err := m.ListPages(t.Context(), 0); err != nil || len(pages) > 0 {
+	if pages, err := inspect.Of(m).ListPages(t.Context(), 0); err != nil || len(pages) > 0 {
 		t.Errorf("an empty stream has %d pages (error %v)", len(pages), err)
 	}
 }

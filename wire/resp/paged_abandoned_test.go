@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/inspect"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -19,7 +20,7 @@ func TestAbandonedStagedPagesExpire(t *testing.T) {
 			return nil
 		}))
 		storedPages := func() int {
-			keys, err := s.memory.ListPages(t.Context(), 0)
+			keys, err := inspect.Of(s.memory).ListPages(t.Context(), 0)
 			testutil.OK(t, err)
 			return len(keys)
 		}

@@ -80,6 +80,9 @@ func New(cfg Config) (*Server, error) {
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 2*time.Second)
 	cfg.MaxRequests = cmp.Or(cfg.MaxRequests, 1024)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if err := optional.CheckRules(cfg.Store); err != nil {
+		return nil, fmt.Errorf("sessiond: %w", err)
+	}
 	s := &Server{cfg: cfg, slots: make(chan struct{}, cfg.MaxRequests), conns: make(map[*net.UDPConn]struct{}),
 		log: ratelog.New(cfg.Logger)}
 	s.store = optional.Of(cfg.Store)

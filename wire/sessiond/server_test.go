@@ -172,6 +172,9 @@ type hangingStore struct {
 	in, out chan struct{}
 }
 
+// NonBlocking makes the server call Get on the goroutine that reads the socket, so that later requests queue up.
+func (hangingStore) NonBlocking(store.Op) bool { return true }
+
 func (h hangingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	if id[0] == 'h' {
 		select {

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -21,7 +22,7 @@ func TestExpiring(t *testing.T) {
 		}
 		want := func(n int) {
 			t.Helper()
-			if got := m.Expiring(); got != n {
+			if got := optional.Of(m).Expiring.Expiring(); got != n {
 				t.Errorf("%d of %d have an expiry, want %d", got, m.Len(), n)
 			}
 		}

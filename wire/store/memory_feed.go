@@ -61,14 +61,14 @@ func (m *Memory) startFeed() *feed.Ring {
 	return m.feed.ring
 }
 
-// FeedStats implements [FeedCounter].
-func (m *Memory) FeedStats() FeedStats {
+// FeedStats implements [inspect.Inspector].
+func (m memoryExtension) FeedStats() feed.Stats {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.feed.ring == nil {
-		return FeedStats{}
+		return feed.Stats{}
 	}
-	return FeedStats(m.feed.ring.Stats())
+	return m.feed.ring.Stats()
 }
 
 // emit adds an event about the session or record n to the change feed. kind is the event's kind for a record, and is

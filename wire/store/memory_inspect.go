@@ -9,20 +9,17 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func init() { inspect.Register(func(m *Memory) inspect.Inspector { return memoryInspector{m} }) }
+// This file implements most of [inspect.Inspector].
 
-// A memoryInspector implements [inspect.Inspector].
-type memoryInspector struct{ m *Memory }
+func (m memoryExtension) Counter() *hot.Counter { return &m.requests }
 
-func (i memoryInspector) Counter() *hot.Counter { return &i.m.requests }
-
-func (i memoryInspector) Hot(ctx context.Context, q hot.Query) (hot.Report, error) {
-	return i.m.requests.Sample(ctx, q)
+func (m memoryExtension) Hot(ctx context.Context, q hot.Query) (hot.Report, error) {
+	return m.requests.Sample(ctx, q)
 }
 
-func (i memoryInspector) WalkSizes(ctx context.Context, db uint8, prefix []byte, visit func([]byte, int64)) error {
+func (m memoryExtension) WalkSizes(ctx context.Context, db uint8, prefix []byte, visit func([]byte, int64)) error {
 	for cursor := uint64(0); ctx.Err() == nil; {
-		next, err := i.m.scanSizes(db, cursor, string(prefix), visit)
+		next, err := m.scanSizes(db, cursor, string(prefix), visit)
 		if err != nil || next == 0 {
 			return err
 		}

@@ -32,8 +32,8 @@ type page struct {
 // CheckWide implements [Wide].
 func (m *Memory) CheckWide(context.Context) error { return nil }
 
-// ListPages implements [PageLister].
-func (m *Memory) ListPages(_ context.Context, db uint8) (keys []string, err error) {
+// ListPages implements [inspect.Inspector].
+func (m memoryExtension) ListPages(_ context.Context, db uint8) (keys []string, err error) {
 	m.Len() // call Len for its side effect: it removes the expired records
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/inspect"
 	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -63,7 +64,7 @@ func TestStagedTreesAreBounded(t *testing.T) {
 		}
 		wantNoPages := func(when string) {
 			t.Helper()
-			if pages, err := m.ListPages(background, 0); len(pages) > 0 || err != nil || m.Len() != 0 {
+			if pages, err := inspect.Of(m).ListPages(background, 0); len(pages) > 0 || err != nil || m.Len() != 0 {
 				t.Fatalf("%s: %d pages and %d records are left, %v", when, len(pages), m.Len(), err)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/distcache/distcache/internal/base/extension"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/wire"
@@ -54,29 +55,9 @@ type Origin struct {
 // wire.Disconnected means that nothing has changed.
 type Executor func(ctx context.Context, from Origin, now uint64, request []byte) (response []byte, err error)
 
-// adapters holds one function per type of store that has a Sender.
-var adapters []func(store any) Sender
-
-// Register declares that the stores of type S have a Sender. Call it from an init function.
-func Register[S any](senderOf func(S) Sender) {
-	adapters = append(adapters, func(store any) Sender {
-		if s, ok := store.(S); ok {
-			return senderOf(s)
-		}
-		return nil
-	})
-}
-
-// SenderOf returns the Sender of store, or nil if it has none. It goes by the store's exact type and not by a method,
-// because a wrapper that embeds the store would inherit that method, and would no longer see all reads and writes.
-func SenderOf(store any) Sender {
-	for _, adapt := range adapters {
-		if s := adapt(store); s != nil {
-			return s
-		}
-	}
-	return nil
-}
+// SenderOf returns the Sender of store, or nil if it has none. A wrapper has none, even if it embeds a store that has
+// one, because it would no longer see all reads and writes.
+func SenderOf(store any) Sender { return extension.As[Sender](store) }
 
 // A Reply holds the encrypted results of the request with the given ID.
 type Reply struct {

@@ -1,9 +1,12 @@
-// Package inspect gives the admin API an operator's view into a store, without adding to the store's public methods.
+// Package inspect gives the admin API, the metrics and the tests a view into a store, without adding to the store's
+// public methods.
 package inspect
 
 import (
 	"context"
 
+	"github.com/distcache/distcache/internal/base/extension"
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/hot"
 )
 
@@ -17,32 +20,18 @@ type Inspector interface {
 	Counter() *hot.Counter
 	// Hot counts the requests at all nodes of the store's cluster. It blocks for q.Duration.
 	Hot(ctx context.Context, q hot.Query) (hot.Report, error)
+	// FeedStats returns statistics about the events that the store keeps in memory.
+	FeedStats() feed.Stats
+	// ListPages returns the sorted keys of all pages that belong to the collections of database db. Consistency checks
+	// compare them with the pages that can be reached from the roots.
+	ListPages(ctx context.Context, db uint8) ([]string, error)
 }
 
 // WalkStep is the number of keys that WalkSizes examines before it unlocks the store.
 const WalkStep = 500
 
-var adapters []func(store any) Inspector
-
-// Register declares that the stores of type S have an Inspector. Call it from an init function.
-func Register[S any](inspectorOf func(S) Inspector) {
-	adapters = append(adapters, func(store any) Inspector {
-		if s, ok := store.(S); ok {
-			return inspectorOf(s)
-		}
-		return nil
-	})
-}
-
 // Of returns the Inspector of store, or nil if it has none.
-func Of(store any) Inspector {
-	for _, adapt := range adapters {
-		if i := adapt(store); i != nil {
-			return i
-		}
-	}
-	return nil
-}
+func Of(store any) Inspector { return extension.As[Inspector](store) }
 
 // CounterOf returns the Counter of store's Inspector, or nil if it has none, as a proxy does.
 func CounterOf(store any) *hot.Counter {

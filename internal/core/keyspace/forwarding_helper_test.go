@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/base/extension"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/keyspace"
@@ -30,7 +31,7 @@ type fakeCluster struct {
 	replies  []forward.Reply   // the replies that the leader has committed
 }
 
-func init() { forward.Register(func(c *fakeCluster) forward.Sender { return c }) }
+func init() { extension.Register(func(c *fakeCluster) any { return c }) }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
 	leader, s := newInterceptedEngine(t)

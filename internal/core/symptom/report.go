@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
+
+	"github.com/distcache/distcache/internal/base/extension"
 )
 
 // ReportPrefix is a reserved session ID with which a proxy reports its symptoms. The proxy appends a [Report] in JSON,
@@ -27,10 +29,17 @@ type Report struct {
 // EmptyReport is the encoded report that a server assumes for a new connection.
 const EmptyReport = ReportPrefix + "{}"
 
-// SetReport makes a *proxy.Proxy report the symptoms in list and its own certificate to all its servers, now and after
-// reconnecting. The proxy adds [LastServer] by itself. Package proxy sets this variable, because a method would become
-// part of its public API.
-var SetReport func(proxy any, list []Symptom, own Validity)
+// A Reporter is the extension of a proxy; see package extension.
+type Reporter interface {
+	// SetReport makes the proxy report the symptoms in list and its own certificate to all its servers, now and after
+	// reconnecting. The proxy adds [LastServer] by itself.
+	SetReport(list []Symptom, own Validity)
+}
+
+// SetReport calls the [Reporter] of a *proxy.Proxy.
+func SetReport(proxy any, list []Symptom, own Validity) {
+	extension.As[Reporter](proxy).SetReport(list, own)
+}
 
 // EncodeReport returns the session ID that reports the symptoms in list, and the proxy's own certificate.
 func EncodeReport(list []Symptom, own Validity) string {

@@ -16,6 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/core/inspect"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
@@ -181,7 +182,7 @@ func writesOf(n store.Name) (all []request) {
 func (s *site) addPagedList(db uint8) (root wire.Record, page store.Name) {
 	element := strings.Repeat(secret, 250)
 	s.direct("root").connect(fmt.Sprint("SELECT ", db), "RPUSH paged"+strings.Repeat(" "+element, 300))
-	pages, err := s.Leader().ListPages(s.context(), db)
+	pages, err := inspect.Of(s.Leader().Store).ListPages(s.context(), db)
 	testutil.OK(s.t, err)
 	roots, err := s.Leader().Read(s.context(), []store.Name{{DB: db, Key: "paged"}}, store.Values|store.Roots)
 	testutil.OK(s.t, err)

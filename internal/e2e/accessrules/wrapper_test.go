@@ -19,8 +19,10 @@ type backend interface {
 	store.Feed
 }
 
-// An opaqueWrapper is a wrapper as a program has written it before there was Unwrap.
+// An opaqueWrapper hides its node from the servers, as a store.Func does.
 type opaqueWrapper struct{ backend }
+
+func (opaqueWrapper) Unwrap() store.Store { return nil }
 
 // An unwrappable is a wrapper with Unwrap. It answers every Load itself.
 type unwrappable struct{ backend }

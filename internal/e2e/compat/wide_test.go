@@ -87,7 +87,7 @@ func (c *contents) killWide(ctx context.Context, conn *workload.Conn, to store.S
 }
 
 // checkPaged returns an error unless the keys that k.Paged lists are stored in pages, and s has no other pages.
-func (k *keyspace) checkPaged(ctx context.Context, s storetest.PagedStore) error {
+func (k *keyspace) checkPaged(ctx context.Context, s store.Keyspace) error {
 	for _, key := range k.Paged {
 		roots, err := s.Read(ctx, []store.Name{{DB: wideDB, Key: key}}, store.Values|store.Roots)
 		if err != nil {

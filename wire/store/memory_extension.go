@@ -1,0 +1,17 @@
+package store
+
+import (
+	"github.com/distcache/distcache/internal/base/extension"
+	"github.com/distcache/distcache/internal/core/inspect"
+)
+
+// A memoryExtension has the methods of a Memory that only this module's servers and programs call. They are not public,
+// and a wrapper that embeds the Memory does not inherit them; see package extension.
+type memoryExtension struct{ *Memory }
+
+func init() { extension.Register(func(m *Memory) any { return memoryExtension{m} }) }
+
+var (
+	_ NonBlocking       = memoryExtension{}
+	_ inspect.Inspector = memoryExtension{}
+)
