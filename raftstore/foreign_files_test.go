@@ -8,6 +8,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -84,7 +85,7 @@ func TestSalvageKeepsForeignFiles(t *testing.T) {
 		writeForeignFile(t, filepath.Join(cfg.Dir, "snapshots", "orders.sql"))
 		writeForeignFile(t, filepath.Join(cfg.Dir, "wal", "notes.txt"))
 		testutil.OK(t, os.Remove(filepath.Join(cfg.Dir, "wal", "wal-meta.db")))
-		_, err := raftstore.Recover(t.Context(), cfg.Dir, nil, true)
+		_, err := offline.Recover(t.Context(), cfg.Dir, nil, true)
 		testutil.OK(t, err)
 		writeAndClose(t, cfg)
 		checkForeignFile(t, filepath.Join(cfg.Dir, "snapshots", "orders.sql"))

@@ -25,7 +25,7 @@ func testKeptExpiryOutlastsTheWritesTTL(t *testing.T) {
 	var ahead atomic.Int64
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Seal: filepath.Join(t.TempDir(), "seal.key"),
 		wallClock: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }}
-	_, err := CreateSealKey(cfg.Seal, seal.MinEpoch)
+	_, err := seal.Create(cfg.Seal, seal.MinEpoch, time.Now())
 	testutil.OK(t, err)
 	s, err := Open(cfg)
 	testutil.OK(t, err)
@@ -52,7 +52,7 @@ func testKeptExpiryOutlastsTheWritesTTL(t *testing.T) {
 	testutil.OK(t, err)
 
 	keysUntil := func() time.Time {
-		rings, err := ShowSealKey(cfg.Seal)
+		rings, err := seal.Show(cfg.Seal)
 		testutil.OK(t, err)
 		return rings[0].Until
 	}
@@ -81,7 +81,7 @@ func TestKeptExpiryOfADeletedRecord(t *testing.T) {
 
 func testKeptExpiryOfADeletedRecord(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Seal: filepath.Join(t.TempDir(), "seal.key")}
-	_, err := CreateSealKey(cfg.Seal, time.Hour)
+	_, err := seal.Create(cfg.Seal, time.Hour, time.Now())
 	testutil.OK(t, err)
 	s, err := Open(cfg)
 	testutil.OK(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -116,7 +117,7 @@ func TestResealingChangesTheLayout(t *testing.T) {
 			})
 			rafttest.WantSameState(t, c)
 			rafttest.WantVerdicts(t, c.Leader(), "ok ok ok")
-			_, err := raftstore.AddSealRing(keys.Path, time.Hour)
+			_, err := offline.AddSealRing(keys.Path, time.Hour)
 			testutil.OK(t, err)
 			for _, n := range c.Running() {
 				rafttest.ReloadSealKey(t, n, keys.Path)

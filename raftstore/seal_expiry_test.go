@@ -25,7 +25,7 @@ func TestExpiredSessionsCannotBeDecrypted(t *testing.T) {
 func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	var ahead atomic.Int64
 	key := filepath.Join(t.TempDir(), "seal.key")
-	if _, err := CreateSealKey(key, seal.MinEpoch); err != nil {
+	if _, err := seal.Create(key, seal.MinEpoch, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Seal: key}
@@ -92,7 +92,7 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 		t.Errorf("only %d of %d unexpired sessions can be decrypted", len(found), len(ids))
 	}
 	until := func() time.Time {
-		rings, err := ShowSealKey(key)
+		rings, err := seal.Show(key)
 		testutil.OK(t, err)
 		return rings[0].Until
 	}

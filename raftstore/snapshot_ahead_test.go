@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/cluster/recoverer"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
@@ -189,7 +190,7 @@ func TestRecoverFromContentAhead(t *testing.T) {
 		id := datadir.NewIdentity("n3")
 		id.Incarnation, id.Phase = "00000001", datadir.PhaseMember
 		testutil.OK(t, id.Save(f.dir))
-		found, err := Recover(t.Context(), f.dir, nil, true)
+		found, err := recoverer.Recover(t.Context(), f.dir, nil, true, nil)
 		if err != nil || found.LastIndex != aheadContent {
 			t.Fatalf("%+v, %v: the last entry is %d", found, err, aheadContent)
 		}

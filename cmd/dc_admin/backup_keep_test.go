@@ -15,6 +15,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -125,7 +126,7 @@ func TestClustersWithoutIDsAreToldApartByVersion(t *testing.T) {
 		putFile(t, "nightly", backupStart("", time.Now(), 10_000))
 		f, err := createSecret("nightly")
 		testutil.OK(t, err)
-		testutil.OK(t, commitBackup(f, "nightly", raftstore.BackupInfo{Version: version}))
+		testutil.OK(t, commitBackup(f, "nightly", offline.BackupInfo{Version: version}))
 		testutil.OK(t, f.Close())
 		expectFiles(t, want...)
 	}
@@ -193,7 +194,7 @@ func TestOldFileStaysIfTheCommitFails(t *testing.T) {
 	testutil.OK(t, err)
 	defer f.Close()
 	testutil.OK(t, os.Remove(f.Name()))
-	if commitBackup(f, "nightly", raftstore.BackupInfo{}) == nil {
+	if commitBackup(f, "nightly", offline.BackupInfo{}) == nil {
 		t.Error("the commit has succeeded without its file")
 	}
 	expectContent(t, "nightly", old)

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // openOutput opens the file at path for writing, as a shell does for a redirection.
@@ -52,7 +52,7 @@ func TestRedirectedBackupIsIntact(t *testing.T) {
 		stderr, drainStderr := openPipe(t)
 		testutil.OK(t, run(t.Context(), args, stdout, stderr))
 		merged := append(drainStdout(), drainStderr()...)
-		_, err := raftstore.ReadBackup(bytes.NewReader(merged), nil)
+		_, err := offline.ReadBackup(bytes.NewReader(merged), nil)
 		testutil.OK(t, err)
 	})
 	t.Run("sockets, which sshd may use instead of pipes", func(t *testing.T) {

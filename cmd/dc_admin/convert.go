@@ -9,6 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func convertCommand() *command {
@@ -62,7 +63,7 @@ func convertLog(ctx context.Context, c *call) error {
 	if err != nil {
 		return config.Usagef("-to: %w", err)
 	}
-	done, err := raftstore.ConvertLog(ctx, c.data, to)
+	done, err := offline.ConvertLog(ctx, c.data, to)
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return config.Hint(errors.New("interrupted"), "Nothing is lost: the log is still of kind %s.", done.From)
@@ -105,7 +106,7 @@ type conversion struct {
 }
 
 // printConversion prints the result of the convert-log command.
-func (c *call) printConversion(done raftstore.Conversion) error {
+func (c *call) printConversion(done offline.Conversion) error {
 	if c.json {
 		from := done.From
 		if !done.Done {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/syscallfault"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func TestFailedLookupDoesNotLetABackupReplaceAProtectedFile(t *testing.T) {
@@ -42,7 +42,7 @@ func TestFailedLookupDoesNotLoseTheBackupOfALostCluster(t *testing.T) {
 	}
 	syscallfault.FailEachLookup(t, dir, func() {
 		if f, err := createSecret(path); err == nil {
-			_ = commitBackup(f, path, raftstore.BackupInfo{})
+			_ = commitBackup(f, path, offline.BackupInfo{})
 			f.Close()
 		}
 	})

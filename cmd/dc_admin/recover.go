@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func recoverCommand() *command {
@@ -71,9 +72,9 @@ func recoverNode(ctx context.Context, c *call) error {
 	if err := c.checkNoOperands("recover"); err != nil {
 		return err
 	}
-	found, err := raftstore.Recover(ctx, c.data, c.members, c.yes)
+	found, err := offline.Recover(ctx, c.data, c.members, c.yes)
 	switch {
-	case errors.Is(err, raftstore.ErrNoHistory):
+	case errors.Is(err, offline.ErrNoHistory):
 		return config.Hint(err, "Recover the cluster from a node that was a member of it: \"%s status\" shows what "+
 			"data a node has.", program)
 	case errors.Is(err, raftstore.ErrLeft):
@@ -100,7 +101,7 @@ func recoverNode(ctx context.Context, c *call) error {
 
 // describeDryRun returns the output of "recover" without -yes: the data that the node has, and what a recovery would
 // lose.
-func describeDryRun(r raftstore.Recovery) string {
+func describeDryRun(r offline.Recovery) string {
 	left := slices.DeleteFunc(slices.Clone(r.Before), func(n string) bool { return slices.Contains(r.Members, n) })
 	text := fmt.Sprintf("%s (%s) was a member of a cluster of %s.\nIt has %d sessions and records, up to log entry "+
 		"%d of term %d, "+
@@ -122,7 +123,7 @@ func describeDryRun(r raftstore.Recovery) string {
 const keepOldNodesDown = "\nKeep any lost nodes from starting on their old files: a majority of them would serve " +
 	"outdated data."
 
-func describeRecovery(r raftstore.Recovery) string {
+func describeRecovery(r offline.Recovery) string {
 	if len(r.Members) > 1 {
 		return fmt.Sprintf("Recovered %s with %d sessions and records, up to log entry %d of term %d, in a cluster "+
 			"of %s.\nRun the same command on each of these nodes and start them. Then start the other nodes with "+

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func TestRecover(t *testing.T) {
@@ -36,7 +37,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	// "recover" may be repeated as long as the node has not been restarted. Repeat it to check the JSON output.
-	var r raftstore.Recovery
+	var r offline.Recovery
 	if err := json.Unmarshal([]byte(mustRun(t, "recover", "-data", dir, "-yes", "-json")), &r); err != nil || !r.Done ||
 		r.Sessions != 1 {
 		t.Errorf("got %+v, %v", r, err)

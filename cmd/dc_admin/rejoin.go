@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func rejoinCommand() *command {
@@ -27,7 +27,7 @@ func rejoin(_ context.Context, c *call) error {
 	if err := c.checkNoOperands("rejoin"); err != nil {
 		return err
 	}
-	kept, err := raftstore.Rejoin(c.data)
+	kept, err := offline.Rejoin(c.data)
 	if err != nil {
 		return explainOfflineError(err, c.data)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func sealKeyCommand() *command {
@@ -79,13 +79,13 @@ func sealKey(_ context.Context, c *call) error {
 	switch {
 	case c.show:
 	case c.drop != "":
-		err = raftstore.DropSealRing(path, c.drop)
+		err = offline.DropSealRing(path, c.drop)
 	case c.merge != "":
-		err = raftstore.MergeSealKey(path, c.merge)
+		err = offline.MergeSealKey(path, c.merge)
 	case c.add:
-		_, err = raftstore.AddSealRing(path, c.epoch)
+		_, err = offline.AddSealRing(path, c.epoch)
 	default:
-		_, err = raftstore.CreateSealKey(path, c.epoch)
+		_, err = offline.CreateSealKey(path, c.epoch)
 		if errors.Is(err, os.ErrExist) {
 			return config.Hint(err, "Use -add to add a new key ring to it.")
 		}
@@ -108,7 +108,7 @@ type sealRing struct {
 }
 
 func (c *call) showRings(path string) error {
-	rings, err := raftstore.ShowSealKey(path)
+	rings, err := offline.ShowSealKey(path)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // TestCheckOnly checks that -check reports whether the settings are valid, in both its output and its exit status, and
@@ -20,7 +20,7 @@ func TestCheckOnly(t *testing.T) {
 	node := t.TempDir()
 	start(t, "-listen", "IP:127.0.0.1:0", "-data", node, "-node", "n1").Stop()
 	keys := t.TempDir()
-	_, err := raftstore.CreateSealKey(keys+"/key", time.Hour)
+	_, err := offline.CreateSealKey(keys+"/key", time.Hour)
 	testutil.OK(t, err)
 	testutil.OK(t, os.Chmod(keys, 0o500))
 	t.Cleanup(func() { testutil.OK(t, os.Chmod(keys, 0o700)) })

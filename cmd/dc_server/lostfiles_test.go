@@ -9,7 +9,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/diskfault"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // TestBackupAfterLosingTheDirectory checks that the data can be saved although admin.sock has vanished with the files.
@@ -38,7 +38,7 @@ func TestBackupAfterLosingTheDirectory(t *testing.T) {
 	saved, err := a.Backup(ctx)
 	testutil.OK(t, err)
 	defer saved.Close()
-	if info, err := raftstore.ReadBackup(saved, nil); err != nil || info.Sessions != 1 {
+	if info, err := offline.ReadBackup(saved, nil); err != nil || info.Sessions != 1 {
 		t.Errorf("got %+v, %v, want one session", info, err)
 	}
 	testutil.OK(t, s.Stop())

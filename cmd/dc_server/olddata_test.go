@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func TestCheckRecognizesTheDataOfAnOpenRelease(t *testing.T) {
@@ -18,7 +18,7 @@ func TestCheckRecognizesTheDataOfAnOpenRelease(t *testing.T) {
 	}
 	held := start(t, append(args, "-hold-level")...)
 	testutil.Eventually(t, "the node has the old level", func() bool {
-		level, err := raftstore.NodeLevel(opts.Dir)
+		level, err := offline.NodeLevel(opts.Dir)
 		return err == nil && level == protectedLevel-1
 	})
 	testutil.OK(t, held.Stop())

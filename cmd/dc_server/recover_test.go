@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // TestRecoverUnderLoad checks recovery from the loss of a quorum. Two of three nodes lose their data directories under
@@ -43,7 +43,7 @@ func recoverUnderLoad(t *testing.T, kind string) {
 		return nil
 	})
 	left.Kill()
-	had, err := raftstore.Recover(ctx, left.Dir, nil, true)
+	had, err := offline.Recover(ctx, left.Dir, nil, true)
 	testutil.OK(t, err)
 	testutil.OK(t, left.Start())
 	testutil.Until(t, func() error {

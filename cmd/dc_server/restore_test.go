@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // TestKillWhileRestoring checks that a restore is atomic: if the client or a node dies halfway through, the cluster has
@@ -24,7 +24,7 @@ func TestKillWhileRestoring(t *testing.T) {
 	testutil.OK(t, err)
 	backup, err := io.ReadAll(from)
 	testutil.OK(t, err)
-	if _, err := raftstore.ReadBackup(bytes.NewReader(backup), nil); err != nil {
+	if _, err := offline.ReadBackup(bytes.NewReader(backup), nil); err != nil {
 		t.Fatal(err)
 	}
 

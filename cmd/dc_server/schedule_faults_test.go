@@ -6,7 +6,7 @@ import (
 	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // faults lists the faults that TestSchedules injects. All nodes are voters when a fault begins, and they must be able
@@ -72,7 +72,7 @@ var faults = []struct {
 				return err
 			}
 			defer from.Close()
-			_, err = raftstore.ReadBackup(from, nil)
+			_, err = offline.ReadBackup(from, nil)
 			return err
 		})
 	}},
@@ -160,7 +160,7 @@ func recoverOne(s *schedule) {
 	for _, n := range lost {
 		s.wipe(n)
 	}
-	_, err := raftstore.Recover(s.ctx, left.Dir, nil, true)
+	_, err := offline.Recover(s.ctx, left.Dir, nil, true)
 	testutil.OK(s.t, err)
 	testutil.OK(s.t, left.Start())
 	for _, n := range lost {

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/app/httpd"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 const waitingForKey = "waiting for the seal key"
@@ -24,7 +24,7 @@ func (o *options) mustAwaitSealKey() bool {
 	}
 	info, err := os.Stat(o.Seal)
 	missing := errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0
-	node, _ := raftstore.NodeName(o.Dir)
+	node, _ := offline.NodeName(o.Dir)
 	return missing && node != ""
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -41,7 +41,7 @@ func TestSealKeyArrivesLate(t *testing.T) {
 		t.Fatal("a new node without its key must fail with a usage error")
 	}
 	testutil.OK(t, os.Mkdir(filepath.Dir(key), 0o700))
-	_, err := raftstore.CreateSealKey(key, time.Hour)
+	_, err := offline.CreateSealKey(key, time.Hour)
 	testutil.OK(t, err)
 	testutil.OK(t, start(t, args...).Stop())
 	content, err := os.ReadFile(key)

@@ -15,6 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	wireclient "github.com/distcache/distcache/wire/client"
 )
 
@@ -171,7 +172,7 @@ func (s *scaleBench) backup(a *admin.Client, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = raftstore.ReadBackup(io.TeeReader(from, to), nil)
+	_, err = offline.ReadBackup(io.TeeReader(from, to), nil)
 	return errors.Join(err, to.Commit(), to.Close())
 }
 

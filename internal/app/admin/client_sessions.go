@@ -38,7 +38,7 @@ func (c *Client) RemoveSession(ctx context.Context, id []byte) error {
 }
 
 // Backup returns a stream with a backup of all sessions and records. The stream is truncated if the node fails midway,
-// so validate it with [raftstore.ReadBackup]. The caller must close it.
+// so validate it with [offline.ReadBackup]. The caller must close it.
 func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
 	resp, err := c.sendChecked(ctx, http.MethodPost, "/v1/backup", strings.NewReader("{}"))
 	if err != nil {

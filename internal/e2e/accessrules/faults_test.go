@@ -16,6 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -173,20 +174,20 @@ func TestRulesSurvive(t *testing.T) {
 		},
 		"sealing and key rotation": func(t *testing.T, s *site, n *testcluster.Node) {
 			n.Config.Seal = filepath.Join(t.TempDir(), "seal.key")
-			old, err := raftstore.CreateSealKey(n.Config.Seal, time.Hour)
+			old, err := offline.CreateSealKey(n.Config.Seal, time.Hour)
 			testutil.OK(t, err)
 			n.Restart()
 			s.allow("other", databases(5))
-			_, err = raftstore.AddSealRing(n.Config.Seal, time.Hour)
+			_, err = offline.AddSealRing(n.Config.Seal, time.Hour)
 			testutil.OK(t, err)
 			testutil.OK(t, n.ReloadSeal())
 			time.Sleep(3 * time.Minute) // The node encrypts all data with the new ring.
-			testutil.OK(t, raftstore.DropSealRing(n.Config.Seal, old.ID.String()))
+			testutil.OK(t, offline.DropSealRing(n.Config.Seal, old.ID.String()))
 			n.Restart()
 		},
 		"recovery": func(t *testing.T, s *site, n *testcluster.Node) {
 			n.Stop()
-			_, err := raftstore.Recover(s.context(), n.Config.Dir, nil, true)
+			_, err := offline.Recover(s.context(), n.Config.Dir, nil, true)
 			testutil.OK(t, err)
 			n.Start()
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 )
@@ -80,7 +81,7 @@ func (c tappedConn) Write(b []byte) (int, error) {
 func TestRelayedCommandsAreSealed(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		key, tap := filepath.Join(t.TempDir(), "seal.key"), new(testutil.Buffer)
-		_, err := raftstore.CreateSealKey(key, time.Hour)
+		_, err := offline.CreateSealKey(key, time.Hour)
 		testutil.OK(t, err)
 		s := newSite(t, 2, func(cfg *raftstore.Config) {
 			cfg.Seal, cfg.Network = filepath.Join(t.TempDir(), "seal.key"), tappedNetwork{cfg.Network, tap}

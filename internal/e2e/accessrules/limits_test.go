@@ -16,6 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"
@@ -237,7 +238,7 @@ func TestPolicyOfEachDatabase(t *testing.T) {
 func TestLimitsAreData(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "seal.key")
 	testutil.Bubble(t, func(t *testing.T) {
-		_, err := raftstore.CreateSealKey(key, time.Hour)
+		_, err := offline.CreateSealKey(key, time.Hour)
 		testutil.OK(t, err)
 		s := newSite(t, 1, func(cfg *raftstore.Config) { cfg.Seal = key })
 		n, want := s.Leader(), map[uint8]raftstore.Limit{0: {MaxBytes: 1 << 20}, 15: {MaxKeys: 1, Keep: true}}
@@ -268,7 +269,7 @@ func TestLimitsAreData(t *testing.T) {
 		s.wantLimits("after the removal of a restored limit", want)
 
 		n.Stop()
-		_, err = raftstore.Recover(s.context(), n.Config.Dir, nil, true)
+		_, err = offline.Recover(s.context(), n.Config.Dir, nil, true)
 		testutil.OK(t, err)
 		n.Start()
 		s.wantLimits("after a recovery", want)

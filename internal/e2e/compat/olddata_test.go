@@ -13,6 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -111,7 +112,7 @@ func TestRecoverFromOldStateFileAlone(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		old := nodeIn(t, recorded.Release(t, "0.5.0", "one-bolt-plain"), "one")
 		testutil.OK(t, os.Remove(filepath.Join(old.Dir, "raft.db")))
-		_, err := raftstore.Recover(t.Context(), old.Dir, nil, true)
+		_, err := offline.Recover(t.Context(), old.Dir, nil, true)
 		testutil.OK(t, err)
 
 		c := testcluster.New(t)

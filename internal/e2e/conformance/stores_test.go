@@ -13,6 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"
@@ -43,7 +44,7 @@ var backends = map[string]func(*testing.T) backend{
 	"encrypted node": func(t *testing.T) backend {
 		testutil.Large(t)
 		key := filepath.Join(t.TempDir(), "seal.key")
-		_, err := raftstore.CreateSealKey(key, time.Hour)
+		_, err := offline.CreateSealKey(key, time.Hour)
 		testutil.OK(t, err)
 		return startNode(t, func(cfg *raftstore.Config) { cfg.Seal = key })
 	},

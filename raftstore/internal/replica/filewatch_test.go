@@ -15,6 +15,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // wantLostFile checks that n reports the file name as lost. An empty name means that no file is lost.
@@ -74,7 +75,7 @@ func TestLostFilesAreSalvagedWithoutQuorum(t *testing.T) {
 		var saved bytes.Buffer
 		_, err := n.Salvage(t.Context(), &saved)
 		testutil.OK(t, err)
-		if info, err := raftstore.ReadBackup(&saved, nil); err != nil || info.Sessions != 1 {
+		if info, err := offline.ReadBackup(&saved, nil); err != nil || info.Sessions != 1 {
 			t.Errorf("got %+v, %v, want one session", info, err)
 		}
 	})

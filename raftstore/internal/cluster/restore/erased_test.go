@@ -7,8 +7,8 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -32,7 +32,7 @@ func testRestoreAfterClockJump(t *testing.T) {
 	file := backupOf(t, jumped)
 	rafttest.JumpAhead(t, jumped.Store, 9*time.Hour)
 	testutil.Eventually(t, "the keys are erased", func() bool {
-		rings, err := raftstore.ShowSealKey(jumped.Config.Seal)
+		rings, err := offline.ShowSealKey(jumped.Config.Seal)
 		return err == nil && time.Until(rings[0].Until) > 8*time.Hour
 	})
 	withOldKeys := start("old-keys")

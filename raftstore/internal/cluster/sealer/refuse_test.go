@@ -9,6 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
+	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -89,7 +90,7 @@ func TestMergedKeyEndsTheRefusal(t *testing.T) {
 		testutil.OK(t, putLogin(t, n, "old"))
 		restartWithKey(c, wrong.Install, n)
 		expectRefusal(t, n)
-		testutil.OK(t, raftstore.MergeSealKey(wrong.Path, original.Path))
+		testutil.OK(t, offline.MergeSealKey(wrong.Path, original.Path))
 		rafttest.ReloadSealKey(t, n, wrong.Path)
 		testutil.OK(t, putLogin(t, n, "new"))
 	})

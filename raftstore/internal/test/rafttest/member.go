@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 // NewListedNodes creates n nodes that share one -cluster list, without starting them.
@@ -59,9 +60,9 @@ func MustLeave(t testing.TB, n *testcluster.Node) {
 }
 
 // MustRecover runs Recover on the data directory of the stopped node n, and returns the report.
-func MustRecover(t *testing.T, n *testcluster.Node, members ...raftstore.Node) raftstore.Recovery {
+func MustRecover(t *testing.T, n *testcluster.Node, members ...raftstore.Node) offline.Recovery {
 	t.Helper()
-	r, err := raftstore.Recover(t.Context(), n.Config.Dir, members, true)
+	r, err := offline.Recover(t.Context(), n.Config.Dir, members, true)
 	if err != nil || !r.Done {
 		t.Fatalf("recover %s: %+v, %v", n.Config.Name, r, err)
 	}

@@ -1,4 +1,4 @@
-package raftstore_test
+package offline_test
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/offline"
 )
 
 func TestCheckDir(t *testing.T) {
@@ -36,10 +37,10 @@ func TestCheckDir(t *testing.T) {
 			for _, file := range test.files {
 				testutil.OK(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600))
 			}
-			wantDirError(t, raftstore.CheckDir(dir), test.want)
+			wantDirError(t, offline.CheckDir(dir), test.want)
 		})
 	}
-	wantDirError(t, raftstore.CheckDir(filepath.Join(t.TempDir(), "none")), "")
+	wantDirError(t, offline.CheckDir(filepath.Join(t.TempDir(), "none")), "")
 }
 
 func wantDirError(t *testing.T, err error, want string) {
@@ -64,6 +65,6 @@ func TestCheckDirKnowsTheCallersFiles(t *testing.T) {
 	defer log.Close()
 	info, err := log.Stat()
 	testutil.OK(t, err)
-	wantDirError(t, raftstore.CheckDir(dir), "it has log, and no node.json")
-	wantDirError(t, raftstore.CheckDir(dir, info), "")
+	wantDirError(t, offline.CheckDir(dir), "it has log, and no node.json")
+	wantDirError(t, offline.CheckDir(dir, info), "")
 }

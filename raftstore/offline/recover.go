@@ -1,9 +1,10 @@
-package raftstore
+package offline
 
 import (
 	"context"
 	"time"
 
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/cluster/recoverer"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
@@ -45,22 +46,16 @@ var ErrNoHistory = recoverer.ErrNoHistory
 // After a crash during Recover, the directory holds the old node, the recovered node, or a node that must be recovered
 // again. Recover returns ErrInUse, ErrForeign, ErrLeft, ErrNoHistory, ErrRefused if members is invalid, or a file
 // error.
-func Recover(ctx context.Context, dir string, members []Node, do bool) (Recovery, error) {
+func Recover(ctx context.Context, dir string, members []raftstore.Node, do bool) (Recovery, error) {
 	lock, err := datadir.LockForRecovery(dir)
 	if err != nil {
 		return Recovery{}, err
 	}
 	defer lock.Close()
-	return recoverDir(ctx, dir, members, do, nil)
-}
-
-// recoverDir implements Recover for a directory that the caller has locked. open opens the Raft log; if open is nil,
-// the real files are used.
-func recoverDir(ctx context.Context, dir string, members []Node, do bool, open recoverer.OpenFiles) (Recovery, error) {
 	list := make([]recoverer.Member, len(members))
 	for i, m := range members {
 		list[i] = recoverer.Member(m)
 	}
-	found, err := recoverer.Recover(ctx, dir, list, do, open)
+	found, err := recoverer.Recover(ctx, dir, list, do, nil)
 	return Recovery(found), err
 }

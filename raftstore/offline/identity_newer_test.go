@@ -1,4 +1,4 @@
-package raftstore
+package offline
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
@@ -18,13 +19,14 @@ func TestNewerIdentityFileIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	later := []byte(`{"format": 99, "name": ["n1"]}`)
 	testutil.OK(t, os.WriteFile(filepath.Join(dir, datadir.IdentityFile), later, 0o600))
-	_, opened := Open(Config{Dir: dir, Name: "n1"})
+	_, opened := raftstore.Open(raftstore.Config{Dir: dir, Name: "n1"})
 	_, recovered := Recover(t.Context(), dir, nil, true)
-	_, converted := ConvertLog(t.Context(), dir, LogWAL)
-	checked := Config{Dir: dir, Name: "n1"}.CheckNode()
+	_, converted := ConvertLog(t.Context(), dir, raftstore.LogWAL)
+	checked := raftstore.Config{Dir: dir, Name: "n1"}.CheckNode()
 	for what, err := range map[string]error{"Open": opened, "Recover": recovered, "ConvertLog": converted,
 		"CheckNode": checked} {
-		if !errors.Is(err, ErrLater) || errors.Is(err, ErrForeign) || strings.Contains(err.Error(), "empty") {
+		isOnlyLater := errors.Is(err, raftstore.ErrLater) && !errors.Is(err, raftstore.ErrForeign)
+		if !isOnlyLater || strings.Contains(err.Error(), "empty") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
