@@ -12,22 +12,23 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
 // A slowStore sleeps for 10 ms in each Add, so that the fake clock of a synctest test advances.
-type slowStore struct{ Store }
+type slowStore struct{ store.Store }
 
 func (s slowStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	time.Sleep(10 * time.Millisecond)
 	return s.Store.Add(ctx, id, data, timeout)
 }
 
-func barrageConfig(store Store) BarrageConfig {
+func barrageConfig(s store.Store) BarrageConfig {
 	return BarrageConfig{
-		Open:     func(int) (Store, error) { return store, nil },
+		Open:     func(int) (store.Store, error) { return s, nil },
 		Sessions: 500, Ops: 20000, DataMin: 1, DataMax: 300,
 		Timeout: 30 * time.Second, TimeoutVar: 20 * time.Second,
 	}
@@ -60,16 +61,16 @@ func TestBarrageOnCorrectStore(t *testing.T) {
 }
 
 func TestBarrageFindsWrongStores(t *testing.T) {
-	for name, bad := range map[string]*badStore{
-		"lose": {lose: true}, "resurrect": {resurrect: true}, "alter": {alter: true}, "cut": {cut: true},
-		"duplicate": {duplicate: true}, "replace": {replace: true}, "deny": {deny: true}, "forget": {forget: true},
-		"absent": {absent: true}, "early": {early: true}, "immortal": {immortal: true}, "fail": {fail: true},
+	for name, bad := range map[string]*storetest.Faulty{
+		"lose": {Lose: true}, "resurrect": {Resurrect: true}, "alter": {Alter: true}, "cut": {Cut: true},
+		"duplicate": {Duplicate: true}, "replace": {Replace: true}, "deny": {Deny: true}, "forget": {Forget: true},
+		"absent": {Absent: true}, "early": {Early: true}, "immortal": {Immortal: true}, "fail": {Fail: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := store.NewMemory(0)
 				defer m.Close()
-				bad.Store, bad.every = m, 50
+				bad.Store, bad.Every = m, 50
 				r, err := RunBarrage(t.Context(), barrageConfig(slowStore{bad}))
 				var wrong *WrongAnswer
 				if !errors.As(err, &wrong) {
@@ -87,7 +88,7 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 
 // A minTimeoutStore raises every session timeout to a configured minimum.
 type minTimeoutStore struct {
-	Store
+	store.Store
 	to time.Duration
 }
 
@@ -122,7 +123,7 @@ func TestReportKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
-		seen := &recordingStore{badStore: badStore{Store: m, every: 10, alter: true}}
+		seen := &recordingStore{Faulty: storetest.Faulty{Store: m, Every: 10, Alter: true}}
 		cfg := barrageConfig(seen)
 		cfg.DataMin = 100 // long enough not to appear in the error by chance
 		_, err := RunBarrage(t.Context(), cfg)
@@ -139,12 +140,12 @@ func TestReportKeepsSecrets(t *testing.T) {
 }
 
 type recordingStore struct {
-	badStore
+	storetest.Faulty
 	id, data []byte
 }
 
 func (w *recordingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
-	data, err := w.badStore.Get(ctx, id)
+	data, err := w.Faulty.Get(ctx, id)
 	if err == nil {
 		w.id, w.data = id, data
 	}
@@ -152,7 +153,7 @@ func (w *recordingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 }
 
 // openers lists the functions that open stores for a list of addresses, by name.
-var openers = map[string]func([]wire.Address) func(int) (Store, error){"Servers": Servers, "EachTime": EachTime}
+var openers = map[string]func([]wire.Address) func(int) (store.Store, error){"Servers": Servers, "EachTime": EachTime}
 
 func TestBarrageOverTheWire(t *testing.T) {
 	address, _ := serve(t, newMemory(t), "")
@@ -196,7 +197,7 @@ func TestBarrageLosesServer(t *testing.T) {
 
 // A stoppingStore is a test store that stops its own server when it receives the 20th Have request.
 type stoppingStore struct {
-	Store
+	store.Store
 	n    atomic.Int64
 	stop func()
 }

@@ -9,7 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // A BenchConfig describes the load that a benchmark generates.
@@ -23,7 +25,7 @@ type BenchConfig struct {
 	//
 	// At the end of a run, each worker waits for its request in flight, but does not count it. The worker then closes
 	// its store if the store implements io.Closer.
-	Open func(worker int) (Store, error)
+	Open func(worker int) (store.Store, error)
 	// Rate limits the total number of requests per second across all workers. Zero means no limit. A limit works only
 	// if the field Open is set.
 	//
@@ -46,7 +48,7 @@ type BenchConfig struct {
 	// Timeout is the timeout of the sessions that ADD creates. PreloadTimeout is the timeout of preloaded sessions; by
 	// default they outlive the benchmark.
 	Timeout, PreloadTimeout time.Duration
-	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
+	// RequestTimeout limits the wait for one response. The default is 5 s.
 	RequestTimeout time.Duration
 	// Say, if not nil, receives messages about the benchmark's preparation, before the measurement starts.
 	Say func(line string)
@@ -88,12 +90,12 @@ func (c *BenchConfig) check() error {
 type Bench struct {
 	BenchConfig
 	up     []wire.Address // up lists the addresses that accepted a connection before the first run.
-	corpus *corpus
+	corpus *loadgen.Corpus
 	// streams counts the request generators (type stream) created so far. The count gives each generator its own range
 	// of session numbers, so that no two add the same session.
 	streams   int
 	recorders []*recorder
-	gap       gapTracker
+	gap       loadgen.GapTracker
 }
 
 // RunBench runs a benchmark until cfg.Duration has passed or ctx is done, and returns the measurements. When a server
@@ -112,9 +114,9 @@ func NewBench(ctx context.Context, cfg BenchConfig) (*Bench, error) {
 		return nil, err
 	}
 	if cfg.RequestTimeout <= 0 {
-		cfg.RequestTimeout = DefaultRequestTimeout
+		cfg.RequestTimeout = loadgen.DefaultRequestTimeout
 	}
-	c, err := newCorpus(cfg.DataMin, cfg.DataMax, cfg.Mix.MaxData())
+	c, err := loadgen.NewCorpus(cfg.DataMin, cfg.DataMax, cfg.Mix.MaxData())
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +162,7 @@ func (b *Bench) resetRecorders() {
 	for range min(b.Workers, 2*runtime.GOMAXPROCS(0)) {
 		b.recorders = append(b.recorders, newRecorder())
 	}
-	b.gap = gapTracker{}
+	b.gap = loadgen.GapTracker{}
 }
 
 // start starts the workers in wg. They run until ctx is done.
@@ -169,7 +171,7 @@ func (b *Bench) start(ctx context.Context, wg *sync.WaitGroup) error {
 	case b.Open != nil:
 		return b.startStoreWorkers(ctx, wg, b.Open)
 	case !b.Persistent:
-		return b.startStoreWorkers(ctx, wg, func(i int) (Store, error) { return newOneShot(b.Addresses, i), nil })
+		return b.startStoreWorkers(ctx, wg, func(i int) (store.Store, error) { return newOneShot(b.Addresses, i), nil })
 	}
 	for i := range b.Workers {
 		w := newPipeliner(b, i)
@@ -182,18 +184,18 @@ func (b *Bench) measure(ctx context.Context) (*Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.Duration)
 	defer cancel()
 	var wg sync.WaitGroup
-	b.gap.start()
+	b.gap.Start()
 	if err := b.start(ctx, &wg); err != nil {
 		return nil, err
 	}
 	points := b.collectSeries(ctx)
-	elapsed := time.Since(b.gap.origin)
-	b.gap.end()
+	elapsed := time.Since(b.gap.Origin)
+	b.gap.End()
 	wg.Wait()
 	r := &Result{Mix: b.Mix.String(), Workers: b.Workers, Pipeline: b.Pipeline, Persistent: b.Persistent,
 		DataMin: b.DataMin, DataMax: b.DataMax, Sessions: b.Sessions, SessionTimeout: b.Timeout.Seconds(),
-		Started: b.gap.origin.Round(0), Series: points}
-	r.LongestGap, r.LongestGapFrom = b.gap.result()
+		Started: b.gap.Origin.Round(0), Series: points}
+	r.LongestGap, r.LongestGapFrom = b.gap.Result()
 	for _, a := range b.Addresses {
 		r.Addresses = append(r.Addresses, a.String())
 	}
@@ -208,22 +210,22 @@ func (b *Bench) collectSeries(ctx context.Context) []Point {
 	s := newSeries(b.recorders)
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
-	shown := b.gap.origin
+	shown := b.gap.Origin
 	for n := 1; ; n++ {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			s.addPoint(time.Since(b.gap.origin))
+			s.addPoint(time.Since(b.gap.Origin))
 			return s.points
 		}
 		now := time.Now()
-		s.addPoint(now.Sub(b.gap.origin))
+		s.addPoint(now.Sub(b.gap.Origin))
 		if b.Live != nil && n%perLive == 0 {
-			b.Live(s.live(now.Sub(b.gap.origin), now.Sub(shown)))
+			b.Live(s.live(now.Sub(b.gap.Origin), now.Sub(shown)))
 			shown = now
 		}
 	}
 }
 
 // elapsed returns the time since the current benchmark run started.
-func (b *Bench) elapsed() time.Duration { return time.Since(b.gap.origin) }
+func (b *Bench) elapsed() time.Duration { return time.Since(b.gap.Origin) }

@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/durability"
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -119,16 +121,16 @@ func TestBenchReallyAdds(t *testing.T) {
 
 func TestBenchCountsWhatIsWrong(t *testing.T) {
 	for name, tt := range map[string]struct {
-		store *badStore
+		store *storetest.Faulty
 		mix   string
 		error string
 	}{
-		"data":       {&badStore{alter: true}, "get=1", "wrong data"},
-		"duplicates": {&badStore{deny: true}, "add=1", "MATCHING_SESSION"},
-		"failing":    {&badStore{fail: true}, "add=1", "DISCONNECTED"},
+		"data":       {&storetest.Faulty{Alter: true}, "get=1", "wrong data"},
+		"duplicates": {&storetest.Faulty{Deny: true}, "add=1", "MATCHING_SESSION"},
+		"failing":    {&storetest.Faulty{Fail: true}, "add=1", "DISCONNECTED"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tt.store.Store, tt.store.every = newMemory(t), 20
+			tt.store.Store, tt.store.Every = newMemory(t), 20
 			a, _ := serve(t, tt.store, "")
 			r := runBenchUntil(t, benchConfig(t, tt.mix, a), func(r *Result) bool {
 				return r.Errors[tt.error] > 0 && r.Total.Good > 0
@@ -143,7 +145,7 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 
 // TestBenchMisses checks that "not found" counts as a successful response and as a miss, not as an error.
 func TestBenchMisses(t *testing.T) {
-	a, _ := serve(t, &badStore{Store: newMemory(t), forget: true, every: 10}, "")
+	a, _ := serve(t, &storetest.Faulty{Store: newMemory(t), Forget: true, Every: 10}, "")
 	r := runBenchUntil(t, benchConfig(t, "get=1", a), func(r *Result) bool {
 		return r.Total.Missed > 0 && r.Total.Missed < r.Total.Good
 	})
@@ -217,8 +219,16 @@ func TestOverTLS(t *testing.T) {
 			}
 		})
 	}
-	ledger := newLedger(t, at)
-	testutil.OK(t, runLedger(t, ledger, func(c Counts) bool { return c.Added > 50 }))
+	ledger, err := durability.NewLedger(durability.LedgerConfig{Addresses: []wire.Address{at},
+		RequestTimeout: testutil.Timeout})
+	testutil.OK(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	done := make(chan error, 1)
+	go func() { done <- ledger.Run(ctx) }()
+	testutil.Eventually(t, "sessions are added", func() bool { return ledger.Counts().Added > 50 })
+	stop()
+	testutil.OK(t, <-done)
 	testutil.OK(t, ledger.Verify(t.Context(), at))
 }
 
@@ -317,25 +327,5 @@ func TestFifo(t *testing.T) {
 	}
 	if _, ok := f.pop(); ok {
 		t.Error("pop succeeded on an empty queue")
-	}
-}
-
-func TestCorpus(t *testing.T) {
-	c, err := newCorpus(5, 9, 9)
-	testutil.OK(t, err)
-	ids, sizes := map[string]bool{}, map[int]bool{}
-	for n := range uint64(2000) {
-		ids[string(c.id(nil, n))] = true
-		sizes[len(c.data(n))] = true
-		if !bytes.Equal(c.data(n), c.data(n)) {
-			t.Error("data is not deterministic")
-		}
-	}
-	if len(ids) != 2000 || len(sizes) != 5 || !sizes[5] || !sizes[9] {
-		t.Errorf("got %d IDs and sizes %v, want 2000 IDs and sizes 5 to 9", len(ids), sizes)
-	}
-	other, _ := newCorpus(5, 9, 9)
-	if bytes.Equal(c.id(nil, 1), other.id(nil, 1)) {
-		t.Error("two corpora have the same ids")
 	}
 }

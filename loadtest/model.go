@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -144,11 +145,11 @@ func (m *model) describeMismatch(x *exchange) string {
 			return fmt.Sprintf("%v to live", r.Timeout)
 		}
 		if x.Brief {
-			return describeDiff(r.Data, nil)
+			return loadgen.DescribeDiff(r.Data, nil)
 		}
-		return describeDiff(r.Data, want.Value)
+		return loadgen.DescribeDiff(r.Data, want.Value)
 	case store.Get:
-		return describeDiff(r.Data, want.Value)
+		return loadgen.DescribeDiff(r.Data, want.Value)
 	}
 	return ""
 }
@@ -156,7 +157,7 @@ func (m *model) describeMismatch(x *exchange) string {
 // expected describes, for an error message, which responses to x would have been correct and why.
 func (m *model) expected(x exchange, mayBeThere, mayBeAbsent bool) string {
 	yes, no := m.validResponses(&x)
-	there, absent := responseName(yes), responseName(no)
+	there, absent := loadgen.ResponseName(yes), loadgen.ResponseName(no)
 	switch x.Op {
 	case store.Get:
 		there = fmt.Sprintf("its %d bytes", len(m.record.Value))

@@ -26,7 +26,7 @@ type oneShot struct {
 
 // newOneShot returns a Store that opens a new connection for each request. The integer argument is the index of the
 // first address to try, modulo the number of addresses.
-func newOneShot(addresses []wire.Address, at int) Store {
+func newOneShot(addresses []wire.Address, at int) store.Store {
 	s := &oneShot{addresses: addresses, at: at, reader: wire.NewReader(nil, wire.Responses.WithState())}
 	return store.Func(s.execute)
 }

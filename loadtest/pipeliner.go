@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire/client"
 )
 
@@ -42,7 +43,7 @@ func newPipeliner(b *Bench, n int) *pipeliner {
 
 // run sends requests until ctx is done. Whenever the connection fails, it backs off and connects to the next address.
 func (w *pipeliner) run(ctx context.Context) {
-	var wait backoff
+	var wait loadgen.Backoff
 	for address := w.first; ctx.Err() == nil; address = (address + 1) % len(w.b.Addresses) {
 		dialCtx, cancel := context.WithTimeout(ctx, w.b.RequestTimeout)
 		nc, err := w.b.Addresses[address].Dial(dialCtx)
@@ -51,7 +52,7 @@ func (w *pipeliner) run(ctx context.Context) {
 			if ctx.Err() == nil {
 				w.rec.connError("no connection")
 			}
-			wait.sleep(ctx)
+			wait.Sleep(ctx)
 			continue
 		}
 		conn := client.NewConn(nc, client.ConnConfig{MaxInFlight: w.b.Pipeline})
@@ -67,7 +68,7 @@ func (w *pipeliner) run(ctx context.Context) {
 		if w.b.elapsed()-since > time.Second {
 			wait = 0
 		}
-		wait.sleep(ctx)
+		wait.Sleep(ctx)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -19,7 +20,7 @@ const preloaders = 64
 
 // Session returns the ID and data of preloaded session number n. Numbers start at 0.
 func (b *Bench) Session(n int) (id, data []byte) {
-	return b.corpus.id(nil, uint64(n)), b.corpus.data(uint64(n))
+	return b.corpus.ID(nil, uint64(n)), b.corpus.Data(uint64(n))
 }
 
 // preload stores the sessions and records that the benchmark's operations need.
@@ -35,7 +36,7 @@ func (b *Bench) preload(ctx context.Context) error {
 	if timeout == 0 {
 		timeout = min(b.Duration+10*time.Minute, wire.MaxTimeout)
 	}
-	return b.forEachPreloaded(ctx, 0, "cannot preload", func(s Store, n int) (err error) {
+	return b.forEachPreloaded(ctx, 0, "cannot preload", func(s store.Store, n int) (err error) {
 		r := store.Request{Op: store.Add, Timeout: timeout}
 		r.ID, r.Data = b.Session(n)
 		add := func() error { return store.Do(ctx, s, &r).Err }
@@ -52,7 +53,7 @@ func (b *Bench) preload(ctx context.Context) error {
 // Keep reduces the number of preloaded sessions to the given count, by removing the highest-numbered ones from the
 // servers.
 func (b *Bench) Keep(ctx context.Context, few int) error {
-	err := b.forEachPreloaded(ctx, few, "cannot remove", func(s Store, n int) error {
+	err := b.forEachPreloaded(ctx, few, "cannot remove", func(s store.Store, n int) error {
 		id, _ := b.Session(n)
 		return retryOnce(wire.NotOK, func() error { return s.Remove(ctx, id) })
 	})
@@ -62,7 +63,8 @@ func (b *Bench) Keep(ctx context.Context, few int) error {
 
 // forEachPreloaded calls the callback concurrently for each preloaded session, from the given session number up to
 // b.Sessions-1. It stops at the first error, and prefixes that error with the string argument.
-func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do func(s Store, n int) error) error {
+func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string,
+	do func(s store.Store, n int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var next atomic.Int64
@@ -93,7 +95,7 @@ func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do 
 // A preloadStore is a Store through which test data is written before a benchmark. It also holds the server's address,
 // for error messages.
 type preloadStore struct {
-	Store
+	store.Store
 	at string
 }
 
@@ -111,7 +113,7 @@ func (b *Bench) preloadStores() (stores []preloadStore, err error) {
 		return stores, nil
 	}
 	for _, a := range b.up {
-		c, err := newClient(a, b.RequestTimeout)
+		c, err := loadgen.NewClient(a, b.RequestTimeout)
 		if err != nil {
 			return stores, err
 		}

@@ -7,21 +7,22 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire/store"
 )
 
 // A storeWorker is a benchmark worker that sends requests to a Store, one at a time.
 type storeWorker struct {
 	*stream
-	store  Store
+	store  store.Store
 	period time.Duration // period is the time between requests. Zero means no rate limit.
 	due    time.Duration // due is when the next request should be sent, relative to the start of the run.
 }
 
 // startStoreWorkers starts b.Workers worker goroutines and adds them to wg. Each worker gets its store by calling open,
 // and sends its requests to that store.
-func (b *Bench) startStoreWorkers(ctx context.Context, wg *sync.WaitGroup, open func(worker int) (Store, error)) error {
+func (b *Bench) startStoreWorkers(ctx context.Context, wg *sync.WaitGroup,
+	open func(worker int) (store.Store, error)) error {
 	var workers []*storeWorker
 	for i := range b.Workers {
 		store, err := open(i)
@@ -44,7 +45,7 @@ func (b *Bench) startStoreWorkers(ctx context.Context, wg *sync.WaitGroup, open 
 	return nil
 }
 
-func closeStore(s Store) {
+func closeStore(s store.Store) {
 	if c, ok := s.(io.Closer); ok {
 		_ = c.Close()
 	}
@@ -54,7 +55,7 @@ func closeStore(s Store) {
 // when the next benchmark starts.
 func (w *storeWorker) run(ctx context.Context) {
 	defer closeStore(w.store)
-	var retry backoff
+	var retry loadgen.Backoff
 	for {
 		if w.period > 0 {
 			wait.For(ctx, w.due-w.b.elapsed())
@@ -75,7 +76,7 @@ func (w *storeWorker) run(ctx context.Context) {
 		case w.recordResult(at, err):
 			retry = 0
 		default:
-			retry.sleep(ctx)
+			retry.Sleep(ctx)
 		}
 	}
 }
@@ -86,11 +87,4 @@ func (w *storeWorker) execute() error {
 	defer cancel()
 	r := store.Do(ctx, w.store, w.request())
 	return w.check(&r)
-}
-
-// request executes op on s and returns the data of the response. It ignores any of id, data and timeout that op does
-// not use.
-func request(ctx context.Context, s Store, op wire.Op, id, data []byte, timeout time.Duration) ([]byte, error) {
-	r := store.Do(ctx, s, &store.Request{Op: store.Op(op), ID: id, Data: data, Timeout: timeout})
-	return r.Data, r.Err
 }

@@ -2,12 +2,11 @@ package loadtest
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -33,12 +32,12 @@ func newStream(b *Bench, n int) *stream {
 	number := uint64(b.streams)
 	b.streams++
 	return &stream{b: b, rec: b.recorders[n%len(b.recorders)],
-		rng: splitmix64(b.corpus.seed ^ number), next: (number + 1) << 40}
+		rng: loadgen.SplitMix64(b.corpus.Seed ^ number), next: (number + 1) << 40}
 }
 
 // pick chooses the operation and the session of the next request, and records the current time as its send time.
 func (s *stream) pick() {
-	s.rng = splitmix64(s.rng)
+	s.rng = loadgen.SplitMix64(s.rng)
 	s.op = s.b.Mix.pick(s.rng >> 8)
 	if s.op == wire.OpRemove {
 		var ok bool
@@ -52,7 +51,7 @@ func (s *stream) pick() {
 		s.next++
 	case wire.OpRemove:
 	default:
-		s.session = splitmix64(s.rng) % uint64(s.b.Sessions)
+		s.session = loadgen.SplitMix64(s.rng) % uint64(s.b.Sessions)
 	}
 	s.sent = s.b.elapsed()
 }
@@ -60,7 +59,7 @@ func (s *stream) pick() {
 // request returns the request that the latest call of s.pick chose. The result is valid until request is called again.
 func (s *stream) request() *store.Request {
 	c := s.b.corpus
-	s.req = store.Request{Op: store.Op(codec.OpIndex(s.op)), ID: c.id(s.id[:0], s.session), Data: c.data(s.session),
+	s.req = store.Request{Op: store.Op(codec.OpIndex(s.op)), ID: c.ID(s.id[:0], s.session), Data: c.Data(s.session),
 		// Use a timeout of at least 1 ms, because a zero timeout means that the entry never expires.
 		Timeout: max(s.b.Timeout, time.Millisecond)}
 	return &s.req
@@ -91,14 +90,14 @@ func (s *stream) recordResponse(answer []byte, err error) bool {
 func (s *stream) recordResult(at time.Duration, err error) bool {
 	missed := err == wire.NotOK && s.op != wire.OpAdd
 	if err != nil && !missed {
-		s.rec.bad(s.op, errorKind(err))
+		s.rec.bad(s.op, loadgen.ErrorKind(err))
 		return false
 	}
 	if s.op == wire.OpAdd && s.b.Mix[wire.OpRemove] > 0 {
 		s.added.push(s.session)
 	}
 	s.rec.good(s.op, at-s.sent, missed)
-	s.b.gap.recordSuccess(at)
+	s.b.gap.RecordSuccess(at)
 	return true
 }
 
@@ -107,28 +106,10 @@ var errWrongData = errors.New("wrong data")
 // check returns errWrongData if r is a successful read with unexpected data, and r.Err otherwise.
 func (s *stream) check(r *store.Result) error {
 	reads := s.op == wire.OpGet || s.op == codec.OpLoad
-	if reads && r.Err == nil && !bytes.Equal(r.Data, s.b.corpus.data(s.session)) {
+	if reads && r.Err == nil && !bytes.Equal(r.Data, s.b.corpus.Data(s.session)) {
 		return errWrongData
 	}
 	return r.Err
-}
-
-// errorKind returns a short description of err, which serves as its key in the map Result.Errors.
-func errorKind(err error) string {
-	var status wire.Status
-	switch {
-	case errors.As(err, &status):
-		return status.Name()
-	case errors.Is(err, wire.ErrCorrupt):
-		return "corrupt answer"
-	case errors.Is(err, client.ErrTimeout):
-		return "no answer in time"
-	case errors.Is(err, client.ErrLost):
-		return "connection lost"
-	case errors.Is(err, client.ErrNotSent):
-		return "not sent"
-	}
-	return err.Error()
 }
 
 // A fifo is a queue of session numbers. When it holds maxFifo numbers, push drops the oldest.
@@ -147,20 +128,3 @@ func (f *fifo) pop() (n uint64, ok bool) {
 	n, *f = (*f)[0], (*f)[1:]
 	return n, true
 }
-
-// A backoff implements exponential backoff. Its value is the most recent delay, and zero resets it.
-type backoff time.Duration
-
-const (
-	minBackoff = backoff(5 * time.Millisecond)
-	maxBackoff = backoff(100 * time.Millisecond)
-)
-
-// next doubles the delay, keeps it between minBackoff and maxBackoff, and returns it.
-func (d *backoff) next() time.Duration {
-	*d = min(max(2**d, minBackoff), maxBackoff)
-	return time.Duration(*d)
-}
-
-// sleep waits for the next backoff delay, or until ctx is done.
-func (d *backoff) sleep(ctx context.Context) { wait.For(ctx, d.next()) }

@@ -7,18 +7,10 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/client"
 )
 
 // probeTimeout is how long each server may take to accept a connection in the reachability check before a run.
 const probeTimeout = 3 * time.Second
-
-// newClient returns a client for the server at a, without connecting. The client does not check who owns a Unix socket,
-// because the test data is not secret.
-func newClient(a wire.Address, timeout time.Duration) (*client.Client, error) {
-	return client.New(a.String(), client.WithDialer(a.Dial),
-		client.WithTimeout(timeout), client.WithDialTimeout(timeout))
-}
 
 // reachableAddresses connects to each address once, and returns the addresses that accepted the connection. It returns
 // an error if none did.

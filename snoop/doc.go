@@ -1,5 +1,6 @@
 // Package snoop implements a transparent relay between distcache clients and a server that prints one line for each
-// request and response. The dc_snoop command is built on it.
+// request and response. It is the library behind dc_snoop, and promises no compatibility: any release may change its
+// API.
 //
 //	clients ──> relay ──────────────────────> server
 //	              │ each read

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/e2e/daemons"
+	"github.com/distcache/distcache/internal/testkit/durability"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -105,13 +105,13 @@ func restartAll(t *testing.T, servers daemons.Cluster) {
 
 // startLoad starts a background workload against the servers, and returns the ledger that records which writes were
 // acknowledged. The returned function stops the workload, and fails the test if any response was wrong.
-func startLoad(t *testing.T, ctx context.Context, servers daemons.Cluster) (*loadtest.Ledger, func()) {
+func startLoad(t *testing.T, ctx context.Context, servers daemons.Cluster) (*durability.Ledger, func()) {
 	t.Helper()
 	var addresses []wire.Address
 	for _, s := range servers {
 		addresses = append(addresses, s.Listen)
 	}
-	ledger, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: addresses, Writers: 2 * len(addresses),
+	ledger, err := durability.NewLedger(durability.LedgerConfig{Addresses: addresses, Writers: 2 * len(addresses),
 		Pause: 2 * time.Millisecond}) // The pause limits CPU use, since several tests run in parallel.
 	testutil.OK(t, err)
 	run, cancel := context.WithCancel(ctx)
@@ -125,7 +125,7 @@ func startLoad(t *testing.T, ctx context.Context, servers daemons.Cluster) (*loa
 }
 
 // waitAcknowledged waits until the ledger of the background workload has recorded n more acknowledged ADD requests.
-func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
+func waitAcknowledged(t *testing.T, ledger *durability.Ledger, n uint64) {
 	t.Helper()
 	goal := ledger.Counts().Added + n
 	testutil.Until(t, func() error {
@@ -136,7 +136,7 @@ func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
 	})
 }
 
-func verify(t *testing.T, ctx context.Context, ledger *loadtest.Ledger, servers ...*daemons.Server) {
+func verify(t *testing.T, ctx context.Context, ledger *durability.Ledger, servers ...*daemons.Server) {
 	t.Helper()
 	for _, s := range servers {
 		if err := ledger.Verify(ctx, s.Listen); err != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/loadtest"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // window is the period that one point of a steady run covers.
@@ -65,7 +65,7 @@ func (b *bench) measureSteady(ctx context.Context, t *participant) error {
 	b.steady = append(b.steady, run)
 	times := &timeline{began: time.Now(), windows: make([][]time.Duration, b.o.duration/window)}
 	open := workersOf(clients, w, lb)
-	lb.Open = func(i int) (loadtest.Store, error) {
+	lb.Open = func(i int) (store.Store, error) {
 		s, err := open(i)
 		return timedStore{s, times}, err
 	}
@@ -144,11 +144,11 @@ func (t *timeline) point(i int) point {
 
 // A timedStore is a worker that records its successful writes in a timeline.
 type timedStore struct {
-	loadtest.Store
+	store.Store
 	times *timeline
 }
 
-// Add implements loadtest.Store.
+// Add implements store.Store.
 func (s timedStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	sent := time.Now()
 	err := s.Store.Add(ctx, id, data, timeout)

@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/loadtest"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // stampLen is the number of random bytes that a rewrite appends to a session's original data. The stamp makes every
 // rewrite a real change, so that no server can skip it, while reads can still check the original data.
 const stampLen = 8
 
-// A worker implements loadtest.Store for one load-generating goroutine. It either sticks to one client or uses all
+// A worker implements store.Store for one load-generating goroutine. It either sticks to one client or uses all
 // clients round-robin.
 type worker struct {
 	clients []client
@@ -29,12 +30,12 @@ type worker struct {
 
 // workersOf returns a function that creates the benchmark's workers and assigns a client connection to each. If there
 // are fewer workers than nodes, each worker rotates through the clients, so that every node gets requests.
-func workersOf(clients []client, w workload, load *loadtest.Bench) func(int) (loadtest.Store, error) {
+func workersOf(clients []client, w workload, load *loadtest.Bench) func(int) (store.Store, error) {
 	step := 0
 	if w.workers < nodes {
 		step = w.workers
 	}
-	return func(i int) (loadtest.Store, error) {
+	return func(i int) (store.Store, error) {
 		return &worker{clients: clients, at: i, step: step, index: i, work: w, load: load}, nil
 	}
 }
@@ -46,7 +47,7 @@ func (c *worker) next() client {
 	return now
 }
 
-// Add implements loadtest.Store. In a workload that rewrites sessions, Add ignores the new session in its arguments and
+// Add implements store.Store. In a workload that rewrites sessions, Add ignores the new session in its arguments and
 // rewrites a preloaded session instead.
 func (c *worker) Add(ctx context.Context, id, data []byte, _ time.Duration) error {
 	if c.load != nil && c.work.op != opAdd {
@@ -73,7 +74,7 @@ func (c *worker) pickRewrite() (id, data []byte) {
 	return id, c.value
 }
 
-// Get implements loadtest.Store.
+// Get implements store.Store.
 func (c *worker) Get(ctx context.Context, id []byte) (data []byte, err error) {
 	if c.work.dataset().hashes {
 		data, err = c.next().(*plain).getHash(id)
@@ -91,8 +92,8 @@ func (c *worker) unstamped(data []byte) []byte {
 	return data
 }
 
-// Remove implements loadtest.Store. It always fails, because the benchmark does not measure removals.
+// Remove implements store.Store. It always fails, because the benchmark does not measure removals.
 func (c *worker) Remove(context.Context, []byte) error { return errors.ErrUnsupported }
 
-// Have implements loadtest.Store. It always fails, because the benchmark does not measure existence checks.
+// Have implements store.Store. It always fails, because the benchmark does not measure existence checks.
 func (c *worker) Have(context.Context, []byte) error { return errors.ErrUnsupported }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/e2e/daemons"
+	"github.com/distcache/distcache/internal/testkit/durability"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -165,13 +165,14 @@ func (c *oldCluster) killUnderLoad(behind *daemons.Server, write func(context.Co
 }
 
 // killWhileAdding calls killUnderLoad with clients that add and remove sessions, and returns their ledger.
-func (c *oldCluster) killWhileAdding(behind *daemons.Server) *loadtest.Ledger {
+func (c *oldCluster) killWhileAdding(behind *daemons.Server) *durability.Ledger {
 	c.t.Helper()
 	var addresses []wire.Address
 	for _, s := range c.servers.Without(behind) {
 		addresses = append(addresses, s.Listen)
 	}
-	ledger, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: addresses, RequestTimeout: 2 * requestTimeout})
+	ledger, err := durability.NewLedger(durability.LedgerConfig{Addresses: addresses,
+		RequestTimeout: 2 * requestTimeout})
 	testutil.OK(c.t, err)
 	c.killUnderLoad(behind, ledger.Run, func() int64 { return int64(ledger.Counts().Added) })
 	return ledger

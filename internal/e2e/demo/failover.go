@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/loadtest"
+	"github.com/distcache/distcache/internal/testkit/durability"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -21,7 +21,7 @@ type failoverDemo struct {
 	*demo
 	proxy  wire.Address
 	spare  *daemons.Server // spare is an additional node that joins the cluster during the demo.
-	ledger *loadtest.Ledger
+	ledger *durability.Ledger
 }
 
 // failover shows that no acknowledged write is lost when the leader is killed, when the membership changes, when a
@@ -37,7 +37,7 @@ func failover(d *demo) (err error) {
 	if f.proxy, err = wire.ParseAddress("UNIX:" + d.path("proxy.sock")); err != nil {
 		return err
 	}
-	f.ledger, err = loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{f.proxy}, Writers: writers})
+	f.ledger, err = durability.NewLedger(durability.LedgerConfig{Addresses: []wire.Address{f.proxy}, Writers: writers})
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package loadtest
+package durability
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -53,7 +54,7 @@ const (
 // *Violations error if any session is in the wrong state. Verify retries requests that get no response, and returns a
 // different error if ctx is done before it finishes.
 func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
-	c, err := newClient(address, l.cfg.RequestTimeout)
+	c, err := loadgen.NewClient(address, l.cfg.RequestTimeout)
 	if err != nil {
 		return err
 	}
@@ -112,20 +113,20 @@ func (v *verification) run(ctx context.Context) {
 func (v *verification) verifySession(ctx context.Context, n int) bool {
 	e := v.entries[n]
 	data, err := v.requestWithRetry(ctx, wire.OpGet, n)
-	if outcomeOf(err) != responded {
+	if loadgen.OutcomeOf(err) != loadgen.Responded {
 		return false
 	}
 	wrong := v.wrongGet(n, e, data, err)
 	if wrong == "" && n%v.duplicateEvery == 0 && e.state == added &&
 		v.mustExist(e, time.Now().Add(v.cfg.RequestTimeout)) {
-		if _, err = v.requestWithRetry(ctx, wire.OpAdd, n); outcomeOf(err) != responded {
+		if _, err = v.requestWithRetry(ctx, wire.OpAdd, n); loadgen.OutcomeOf(err) != loadgen.Responded {
 			return false
 		}
 		wrong = wrongSecondAdd(err)
 	}
 	if wrong != "" {
 		v.mu.Lock()
-		v.found = append(v.found, fmt.Sprintf("session %s: %s", shortID(v.corpus.id(nil, uint64(n))), wrong))
+		v.found = append(v.found, fmt.Sprintf("session %s: %s", loadgen.ShortID(v.corpus.ID(nil, uint64(n))), wrong))
 		v.mu.Unlock()
 	}
 	return true
@@ -133,17 +134,17 @@ func (v *verification) verifySession(ctx context.Context, n int) bool {
 
 // requestWithRetry sends the operation op for session number n, and retries until the server responds or ctx is done.
 func (v *verification) requestWithRetry(ctx context.Context, op wire.Op, n int) ([]byte, error) {
-	id, data := v.corpus.id(nil, uint64(n)), v.corpus.data(uint64(n))
-	var wait backoff
+	id, data := v.corpus.ID(nil, uint64(n)), v.corpus.Data(uint64(n))
+	var wait loadgen.Backoff
 	for {
 		got, err := request(ctx, v.client, op, id, data, v.cfg.Timeout)
-		if outcomeOf(err) == responded {
+		if loadgen.OutcomeOf(err) == loadgen.Responded {
 			return got, err
 		}
 		v.mu.Lock()
 		v.last = err
 		v.mu.Unlock()
-		wait.sleep(ctx)
+		wait.Sleep(ctx)
 		if ctx.Err() != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package loadtest
+package durability
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 func newLedger(t *testing.T, addresses ...wire.Address) *Ledger {
@@ -64,12 +64,12 @@ func TestLedgerOnCorrectServers(t *testing.T) {
 }
 
 func TestLedgerCatchesWrongServers(t *testing.T) {
-	for name, bad := range map[string]*badStore{
-		"lose": {lose: true}, "resurrect": {resurrect: true}, "alter": {alter: true}, "cut": {cut: true},
-		"duplicate": {duplicate: true}, "deny": {deny: true}, "forget": {forget: true},
+	for name, bad := range map[string]*storetest.Faulty{
+		"lose": {Lose: true}, "resurrect": {Resurrect: true}, "alter": {Alter: true}, "cut": {Cut: true},
+		"duplicate": {Duplicate: true}, "deny": {Deny: true}, "forget": {Forget: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bad.Store, bad.every = newMemory(t), 20
+			bad.Store, bad.Every = newMemory(t), 20
 			a, _ := serve(t, bad, "")
 			l := newLedger(t, a)
 			err := runLedger(t, l, func(c Counts) bool { return c.Added > 20000 })
@@ -86,7 +86,7 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 // outcome of a session's last request is unknown, Verify must accept the session as either present or absent.
 func TestVerify(t *testing.T) {
 	m := newMemory(t)
-	bad := &badStore{Store: m, every: 10, fail: true}
+	bad := &storetest.Faulty{Store: m, Every: 10, Fail: true}
 	a, _ := serve(t, bad, "")
 	l := newLedger(t, a)
 	testutil.OK(t, runLedger(t, l, func(c Counts) bool { return enough(300)(c) && c.Disconnected > 20 }))
@@ -96,7 +96,7 @@ func TestVerify(t *testing.T) {
 	in := func(s state) (id []byte, n uint64) {
 		for n, e := range l.entries {
 			if e.state == s {
-				return l.corpus.id(nil, uint64(n)), uint64(n)
+				return l.corpus.ID(nil, uint64(n)), uint64(n)
 			}
 		}
 		t.Fatalf("there is no session in state %d", s)
@@ -106,7 +106,7 @@ func TestVerify(t *testing.T) {
 	gone, _ := in(removed)
 	perhaps, _ := in(maybeAdded)
 	perhapsGone, perhapsN := in(maybeRemoved)
-	data := l.corpus.data(n)
+	data := l.corpus.Data(n)
 	put := func(id, data []byte) {
 		_ = m.Remove(ctx, id)
 		testutil.OK(t, m.Add(ctx, id, data, time.Hour))
@@ -122,7 +122,7 @@ func TestVerify(t *testing.T) {
 		{"undone", func() { put(gone, data) }, func() { _ = m.Remove(ctx, gone) }, "REMOVE was acknowledged"},
 		{"garbled", func() { put(perhaps, data) }, func() { _ = m.Remove(ctx, perhaps) }, "wrong data"},
 		{"perhaps gone", func() { _ = m.Remove(ctx, perhapsGone) }, func() {}, ""},
-		{"perhaps there", func() { put(perhapsGone, l.corpus.data(perhapsN)) }, func() {}, ""},
+		{"perhaps there", func() { put(perhapsGone, l.corpus.Data(perhapsN)) }, func() {}, ""},
 		{"right again", func() {}, func() {}, ""},
 	} {
 		tt.do()
@@ -191,7 +191,7 @@ func TestExpiryInTheLedger(t *testing.T) {
 	})
 	testutil.OK(t, err)
 	ago := func(d time.Duration) entry { return entry{state: added, added: time.Now().Add(-d).UnixMilli()} }
-	data := l.corpus.data(0)
+	data := l.corpus.Data(0)
 	for _, tt := range []struct {
 		age   time.Duration
 		there bool
@@ -226,5 +226,3 @@ func TestNewLedger(t *testing.T) {
 		}
 	}
 }
-
-var _ Store = (*store.Memory)(nil)

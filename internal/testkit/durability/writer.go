@@ -1,4 +1,4 @@
-package loadtest
+package durability
 
 import (
 	"context"
@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // Run writes sessions until ctx is done, and then returns nil. If a response is wrong, Run returns a *Violations error
@@ -20,14 +22,14 @@ func (l *Ledger) Run(ctx context.Context) error {
 	defer cancel()
 	var clients []*client.Client
 	for _, a := range l.cfg.Addresses {
-		c, err := newClient(a, l.cfg.RequestTimeout)
+		c, err := loadgen.NewClient(a, l.cfg.RequestTimeout)
 		if err != nil {
 			return err
 		}
 		defer c.Close()
 		clients = append(clients, c)
 	}
-	l.gap.start()
+	l.gap.Start()
 	var wg sync.WaitGroup
 	for i := range l.cfg.Writers {
 		w := &writer{Ledger: l, stop: cancel, clients: clients, at: i,
@@ -35,7 +37,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 		wg.Go(func() { w.run(ctx) })
 	}
 	<-ctx.Done()
-	l.gap.end()
+	l.gap.End()
 	wg.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +53,7 @@ type writer struct {
 	rng     *rand.Rand
 	present []int // present holds the numbers of this writer's sessions that exist.
 	gone    []int // gone identifies, by number, up to maxGone sessions that this writer has removed.
-	wait    backoff
+	wait    loadgen.Backoff
 }
 
 // maxGone is how many removed sessions a writer remembers, in order to check that they stay absent.
@@ -86,15 +88,15 @@ func (w *writer) add(ctx context.Context) {
 	sent := time.Now()
 	_, err := w.call(ctx, wire.OpAdd, n)
 	e := entry{added: sent.UnixMilli()}
-	switch outcomeOf(err) {
-	case unknown:
+	switch loadgen.OutcomeOf(err) {
+	case loadgen.Unknown:
 		e.state = maybeAdded
 		w.set(n, e, countUnknown(err))
-	case neverSent:
+	case loadgen.NeverSent:
 		w.set(n, e, countUnknown(err))
-	case responded:
+	case loadgen.Responded:
 		if err != nil {
-			w.violation(n, "the first ADD of a new session returned %s, not OK", responseName(err))
+			w.violation(n, "the first ADD of a new session returned %s, not OK", loadgen.ResponseName(err))
 			return
 		}
 		e.state = added
@@ -110,20 +112,20 @@ func (w *writer) remove(ctx context.Context) {
 	w.present = w.present[:len(w.present)-1]
 	e := w.entry(n)
 	_, err := w.call(ctx, wire.OpRemove, n)
-	switch outcomeOf(err) {
-	case unknown:
+	switch loadgen.OutcomeOf(err) {
+	case loadgen.Unknown:
 		e.state = maybeRemoved
 		w.set(n, e, countUnknown(err))
-	case neverSent:
+	case loadgen.NeverSent:
 		w.set(n, e, countUnknown(err))
 		w.present = append(w.present, n)
-	case responded:
+	case loadgen.Responded:
 		switch {
 		case err == nil:
 		case !errors.Is(err, wire.NotOK):
-			w.violation(n, "REMOVE returned %s", responseName(err))
+			w.violation(n, "REMOVE returned %s", loadgen.ResponseName(err))
 		case w.mustExist(e, time.Now()):
-			w.violation(n, "an acknowledged session is gone: REMOVE returned %s", responseName(err))
+			w.violation(n, "an acknowledged session is gone: REMOVE returned %s", loadgen.ResponseName(err))
 		}
 		e.state = removed
 		w.set(n, e, func(c *Counts) { c.Removed++ })
@@ -144,7 +146,7 @@ func (w *writer) addDuplicate(ctx context.Context) {
 	_, err := w.call(ctx, wire.OpAdd, n)
 	wrong := wrongSecondAdd(err)
 	switch {
-	case outcomeOf(err) != responded:
+	case loadgen.OutcomeOf(err) != loadgen.Responded:
 		w.count(countUnknown(err))
 	case wrong != "":
 		w.violation(n, "%s", wrong)
@@ -159,7 +161,7 @@ func wrongSecondAdd(err error) string {
 	if errors.Is(err, wire.MatchingSession) {
 		return ""
 	}
-	return "a second ADD of an acknowledged session returned " + responseName(err) + ", not MATCHING_SESSION"
+	return "a second ADD of an acknowledged session returned " + loadgen.ResponseName(err) + ", not MATCHING_SESSION"
 }
 
 // get reads a random existing or removed session, and checks the response.
@@ -173,7 +175,7 @@ func (w *writer) get(ctx context.Context) {
 	}
 	n := from[w.rng.IntN(len(from))]
 	data, err := w.call(ctx, wire.OpGet, n)
-	if outcomeOf(err) != responded {
+	if loadgen.OutcomeOf(err) != loadgen.Responded {
 		return // a GET changes nothing, so a missing response can be ignored
 	}
 	if wrong := w.wrongGet(n, w.entry(n), data, err); wrong != "" {
@@ -189,7 +191,7 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	there := err == nil
 	switch {
 	case !there && !errors.Is(err, wire.NotOK):
-		return "GET returned " + responseName(err)
+		return "GET returned " + loadgen.ResponseName(err)
 	case !there && e.state == added && l.mustExist(e, time.Now()):
 		return "an acknowledged session is gone"
 	case there && e.state == removed:
@@ -199,7 +201,7 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	case there && e.state == unsent:
 		return "a session exists that was never added"
 	case there:
-		if d := describeDiff(data, l.corpus.data(uint64(n))); d != "" {
+		if d := loadgen.DescribeDiff(data, l.corpus.Data(uint64(n))); d != "" {
 			return "a session has the wrong data: " + d
 		}
 	}
@@ -209,15 +211,15 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 // call sends the operation op for session number n to the current server. If there is no response, it pauses
 // and switches to the next server for the following request.
 func (w *writer) call(ctx context.Context, op wire.Op, n int) ([]byte, error) {
-	id, data := w.corpus.id(nil, uint64(n)), w.corpus.data(uint64(n))
+	id, data := w.corpus.ID(nil, uint64(n)), w.corpus.Data(uint64(n))
 	data, err := request(ctx, w.clients[w.at%len(w.clients)], op, id, data, w.cfg.Timeout)
-	if outcomeOf(err) == responded {
-		w.gap.recordSuccess(time.Since(w.gap.origin))
+	if loadgen.OutcomeOf(err) == loadgen.Responded {
+		w.gap.RecordSuccess(time.Since(w.gap.Origin))
 		w.wait = 0
 		return data, err
 	}
 	w.at++
-	w.wait.sleep(ctx)
+	w.wait.Sleep(ctx)
 	return data, err
 }
 
@@ -229,7 +231,7 @@ func (l *Ledger) count(count func(*Counts)) {
 
 func countUnknown(err error) func(*Counts) {
 	return func(c *Counts) {
-		if outcomeOf(err) == neverSent {
+		if loadgen.OutcomeOf(err) == loadgen.NeverSent {
 			c.NotSent++
 			return
 		}
@@ -244,16 +246,14 @@ func countUnknown(err error) func(*Counts) {
 func (w *writer) violation(n int, format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.wrong = append(w.wrong, fmt.Sprintf("session %s, at %s: ", shortID(w.corpus.id(nil, uint64(n))),
+	w.wrong = append(w.wrong, fmt.Sprintf("session %s, at %s: ", loadgen.ShortID(w.corpus.ID(nil, uint64(n))),
 		w.cfg.Addresses[w.at%len(w.clients)])+fmt.Sprintf(format, args...))
 	w.stop()
 }
 
-// responseName returns a short name for the protocol status or the kind of failure that err represents. It returns "OK"
-// if err is nil.
-func responseName(err error) string {
-	if err == nil {
-		return wire.OK.Name()
-	}
-	return errorKind(err)
+// request executes op on s and returns the data of the response. It ignores any of id, data and timeout that op does
+// not use.
+func request(ctx context.Context, s store.Store, op wire.Op, id, data []byte, timeout time.Duration) ([]byte, error) {
+	r := store.Do(ctx, s, &store.Request{Op: store.Op(op), ID: id, Data: data, Timeout: timeout})
+	return r.Data, r.Err
 }

@@ -1,4 +1,5 @@
-package loadtest
+// Package durability checks that servers keep their acknowledged writes while a test kills or restarts them.
+package durability
 
 import (
 	"cmp"
@@ -9,8 +10,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/core/loadgen"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/client"
 )
 
 // A LedgerConfig configures a [Ledger]. Only Addresses is required. In the other fields, the zero value selects the
@@ -29,7 +30,7 @@ type LedgerConfig struct {
 	// Timeout is the session timeout. Close to its expiry, a session may be either present or absent. The default is
 	// one hour.
 	Timeout time.Duration
-	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
+	// RequestTimeout limits the wait for one response. The default is 5 s.
 	RequestTimeout time.Duration
 	// StaleReads indicates that servers may return stale data. If it is set, [Ledger.Run] sends only writes.
 	StaleReads bool
@@ -66,7 +67,7 @@ type entry struct {
 // A Ledger writes sessions and records every response, so that it can verify that servers kept their acknowledged
 // writes after being killed, partitioned or restarted:
 //
-//	l, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: nodes})
+//	l, err := durability.NewLedger(durability.LedgerConfig{Addresses: nodes})
 //	...
 //	go func() { done <- l.Run(ctx) }()
 //	// Kill and restart nodes, then cancel ctx.
@@ -90,8 +91,8 @@ type entry struct {
 // A Ledger is safe for concurrent use, but only one call of Run may be active at a time.
 type Ledger struct {
 	cfg    LedgerConfig
-	corpus *corpus
-	gap    gapTracker
+	corpus *loadgen.Corpus
+	gap    loadgen.GapTracker
 
 	mu      sync.Mutex
 	entries []entry
@@ -118,17 +119,17 @@ func NewLedger(cfg LedgerConfig) (*Ledger, error) {
 	cfg.DataMin = cmp.Or(cfg.DataMin, 100)
 	cfg.DataMax = cmp.Or(cfg.DataMax, max(1000, cfg.DataMin))
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Hour)
-	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, DefaultRequestTimeout)
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, loadgen.DefaultRequestTimeout)
 	cfg.Seed = cmp.Or(cfg.Seed, rand.Uint64())
 	if cfg.Timeout < time.Millisecond || cfg.Timeout > wire.MaxTimeout || cfg.Writers < 1 {
 		return nil, fmt.Errorf("invalid number of writers (%d) or session timeout (%v)", cfg.Writers, cfg.Timeout)
 	}
-	c, err := newCorpus(cfg.DataMin, cfg.DataMax, codec.MaxAddData)
+	c, err := loadgen.NewCorpus(cfg.DataMin, cfg.DataMax, codec.MaxAddData)
 	if err != nil {
 		return nil, err
 	}
 	l := &Ledger{cfg: cfg, corpus: c}
-	l.gap.start()
+	l.gap.Start()
 	return l, nil
 }
 
@@ -142,11 +143,11 @@ func (l *Ledger) Counts() Counts {
 // LongestGap returns the longest period in which the Ledger received no response from any server. Only time spent in
 // [Ledger.Run] is measured. An ongoing period is not included until a response arrives or Run returns.
 // [Ledger.ResetGap] resets the result.
-func (l *Ledger) LongestGap() time.Duration { return time.Duration(l.gap.longest.Load()) }
+func (l *Ledger) LongestGap() time.Duration { return l.gap.Longest() }
 
 // ResetGap resets the longest recorded period without a response (see LongestGap) to zero, so that the next outage can
 // be measured.
-func (l *Ledger) ResetGap() { l.gap.longest.Store(0) }
+func (l *Ledger) ResetGap() { l.gap.Reset() }
 
 // newEntry appends an entry for a new session and returns its index.
 func (l *Ledger) newEntry() int {
@@ -171,32 +172,10 @@ func (l *Ledger) set(n int, e entry, count func(*Counts)) {
 
 // mustExist reports whether the added session e must still exist at time at, because it is not yet close to its expiry.
 func (l *Ledger) mustExist(e entry, at time.Time) bool {
-	return at.Before(time.UnixMilli(e.added).Add(l.cfg.Timeout - DefaultMargin))
+	return at.Before(time.UnixMilli(e.added).Add(l.cfg.Timeout - loadgen.DefaultMargin))
 }
 
 // expired reports whether the added session e must have expired by time at.
 func (l *Ledger) expired(e entry, at time.Time) bool {
-	return at.After(time.UnixMilli(e.added).Add(l.cfg.RequestTimeout + l.cfg.Timeout + DefaultMargin))
-}
-
-// An outcome says whether a request got a response, was never sent, or may or may not have been executed.
-type outcome int
-
-const (
-	responded outcome = iota
-	neverSent
-	unknown
-)
-
-// outcomeOf classifies a request by its error. Any status from the server is a definite response, except Disconnected,
-// which means that the server does not know whether the request was executed.
-func outcomeOf(err error) outcome {
-	var status wire.Status
-	switch {
-	case err == nil, errors.As(err, &status) && status != wire.Disconnected:
-		return responded
-	case errors.Is(err, client.ErrNotSent):
-		return neverSent
-	}
-	return unknown
+	return at.After(time.UnixMilli(e.added).Add(l.cfg.RequestTimeout + l.cfg.Timeout + loadgen.DefaultMargin))
 }
