@@ -44,7 +44,7 @@ func newPageCache(t *testing.T, db uint8, keys, size int) *pageCache {
 	var err error
 	p.server, err = memcache.New(memcache.Config{Store: p.store})
 	testutil.OK(t, err)
-	serve.SetBudget(p.server.Server, p.memory)
+	serve.Of(p.server).SetBudget(p.memory)
 	p.client = fronttest.Host(t, fronttest.InDatabase(p.server, db))()
 	return p
 }

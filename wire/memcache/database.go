@@ -25,7 +25,7 @@ func (s *Server) ServeDatabase(l net.Listener, db uint8) error {
 		l.Close()
 		return fmt.Errorf("memcache: the store has no database %d", db)
 	}
-	return serve.ServeSessions(s.Server, l, s.openIn(db))
+	return s.core.ServeSessions(l, s.openIn(db))
 }
 
 // openIn returns a function that creates the handler for a new connection to the database db.

@@ -9,5 +9,5 @@ type DatabaseConns struct {
 }
 
 func (d DatabaseConns) ServeConn(nc net.Conn) error {
-	return d.Server.ServeSession(nc, d.Server.openIn(d.DB))
+	return d.Server.core.ServeSession(nc, d.Server.openIn(d.DB))
 }

@@ -30,5 +30,5 @@ func (o *op) reportRefusedFlush() {
 	remedy := fmt.Sprintf("dc_admin limit %d -allow-flush", o.db)
 	o.s.refusalLog.WarnOf(remedy, "flush_all refused; to allow it, run: "+remedy+dblimit.MemoryFlushRemedy)
 	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.FlushForbidden, Command: cmdFlush.String(), DB: o.db}, 1)
-	serve.CountRefusal(o.s.Server)
+	o.s.core.CountRefusal()
 }

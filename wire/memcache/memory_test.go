@@ -24,7 +24,7 @@ func TestRefusalWithoutMemory(t *testing.T) {
 		Limits: memcache.Limits{MaxHeld: 100_000, RequestTimeout: time.Millisecond}})
 	testutil.OK(t, err)
 	b := budget.New(64 << 20)
-	serve.SetBudget(s.Server, b)
+	serve.Of(s).SetBudget(b)
 	l := testutil.Listen(t, "unix")
 	testutil.Serve(t, l, s)
 	value := strings.Repeat("x", 0x40000)

@@ -44,7 +44,7 @@ func describing(do func(*clientConn, deployment, string) reply.Static) func(*cli
 	return func(cc *clientConn, args [][]byte) reply.Static {
 		st := &cc.s.sentinel
 		name := ""
-		timeout := min(maxElectionWait, cc.s.Limits().RequestTimeout)
+		timeout := min(maxElectionWait, cc.s.core.Limits().RequestTimeout)
 		if len(args) > 2 {
 			if len(args[2]) > topology.MaxMasterName {
 				return "-LIMIT a master name has up to 256 bytes here\r\n"
@@ -188,7 +188,7 @@ func (cc *clientConn) sentinelFailover(d deployment, _ string) reply.Static {
 	case !d.hasMaster() || !slices.ContainsFunc(d.except(d.master), func(in instance) bool { return in.up }):
 		return "-NOGOODSLAVE No suitable replica to promote\r\n"
 	}
-	ctx, cancel := context.WithTimeout(cc.s.sentinel.ctx, cc.s.Limits().RequestTimeout)
+	ctx, cancel := context.WithTimeout(cc.s.sentinel.ctx, cc.s.core.Limits().RequestTimeout)
 	defer cancel()
 	if err := cc.s.sentinel.source.Transfer(ctx, ""); err != nil {
 		return reply.CodedError(reply.CodeInDoubt, "the failover did not finish: "+err.Error())

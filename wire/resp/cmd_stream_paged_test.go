@@ -302,7 +302,7 @@ func TestGroupReadWithinMemoryBudget(t *testing.T) {
 	t.Cleanup(func() { m.Close() })
 	s, err := resp.New(resp.Config{Store: m, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	testutil.OK(t, err)
-	serve.SetBudget(s.Server, budget.New(8<<20))
+	serve.Of(s).SetBudget(budget.New(8 << 20))
 	l := testutil.Listen(t, "unix")
 	testutil.Serve(t, l, s)
 	c := dialStreams(t, l.Addr().String())

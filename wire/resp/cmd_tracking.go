@@ -152,7 +152,7 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 		return noSubscriptionMemory
 	}
 	since := cc.settle()
-	ctx, cancel := context.WithTimeout(context.Background(), cc.s.Limits().RequestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), cc.s.core.Limits().RequestTimeout)
 	defer cancel()
 	err := cc.s.tracking.join(ctx, since, tr, scopes, func() {
 		cc.conn.HoldPushes()
@@ -262,7 +262,7 @@ func chosen(all ...choice) (names []string) {
 // confirmCache makes the next reply prove that the client's cache is current: the invalidations for all writes that
 // have been acknowledged precede the reply. If the feed does not respond, the whole cache is invalidated.
 func (cc *clientConn) confirmCache(tr *tracker) {
-	if t := cc.s.tracking; cc.awaitFeed(cc.s.Limits().RequestTimeout/2) != nil {
+	if t := cc.s.tracking; cc.awaitFeed(cc.s.core.Limits().RequestTimeout/2) != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.forgetAll(tr)

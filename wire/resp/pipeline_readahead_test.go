@@ -36,7 +36,7 @@ func newSessionSite(t *testing.T, sessions int, size func(i int) int) *sessionSi
 	}
 	server, err := resp.New(resp.Config{Store: wideRemote{s.store}})
 	testutil.OK(t, err)
-	serve.SetBudget(server.Server, s.memory)
+	serve.Of(server).SetBudget(s.memory)
 	s.client = fronttest.Host(t, server)()
 	return s
 }

@@ -317,8 +317,8 @@ func TestDisconnectReturnsMemory(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		srv, err := resp.New(resp.Config{Store: newSlowFeed(t)})
 		testutil.OK(t, err)
-		memory := serve.NewBudget(srv.Limits())
-		serve.SetBudget(srv.Server, memory)
+		memory := serve.NewBudget(serve.Of(srv).Limits())
+		serve.Of(srv).SetBudget(memory)
 		isFree := func(p *budget.Pool) bool {
 			free := p.TryTake(p.Limit())
 			if free {

@@ -26,7 +26,7 @@ func (w *blockedCall) putBack() {
 	args := w.UndoCommand()
 	undo := w.subcall(w.s.table[string(args[0])], args)
 	defer undo.Free()
-	began, timeout := time.Now(), w.s.Limits().RequestTimeout
+	began, timeout := time.Now(), w.s.core.Limits().RequestTimeout
 	keepTrying := func() bool { return time.Since(began) < maxOrphanWait && !isClosed(w.client.conn.Stopping()) }
 	undo.wait.resend = w.s.resendWhile(keepTrying)
 	for {

@@ -82,7 +82,7 @@ func TestScanReadsOnOnlyWithFreeMemory(t *testing.T) {
 	for _, b := range []*budget.Budget{full, budget.New(256 << 10)} {
 		server, err := resp.New(resp.Config{Store: storeWithKeys(t, 2000)})
 		testutil.OK(t, err)
-		serve.SetBudget(server.Server, b)
+		serve.Of(server).SetBudget(b)
 		l := testutil.Listen(t, "tcp")
 		testutil.Serve(t, l, server)
 		c := replyClient{fronttest.Dial(t, l.Addr().String())}

@@ -278,7 +278,7 @@ func (cc *clientConn) withoutLoop(call *trackedCall, dispatch func()) {
 
 	dispatch()
 	cc.usedStore = true
-	err := cc.awaitFeed(cc.s.Limits().RequestTimeout)
+	err := cc.awaitFeed(cc.s.core.Limits().RequestTimeout)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

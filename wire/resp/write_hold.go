@@ -20,7 +20,7 @@ type writeHold struct {
 }
 
 // holdTimeout returns the longest duration of a hold. It leaves half of the timeout to the writes that wait.
-func (s *Server) holdTimeout() time.Duration { return s.Limits().RequestTimeout / 2 }
+func (s *Server) holdTimeout() time.Duration { return s.core.Limits().RequestTimeout / 2 }
 
 // holdWrites starts a hold, unless the connection has one. It does nothing in a transaction, which may itself write.
 func (cc *clientConn) holdWrites() {

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
 )
@@ -64,12 +65,12 @@ func collectSubscribers(out metrics.Out, s *resp.Stats) {
 // client; the counts must then be summed.
 func (s *Servers) Callers(add func(caller string, requests uint64)) {
 	if s.Distcache != nil {
-		s.Distcache.Callers(add)
+		serve.Of(s.Distcache).Callers(add)
 	}
 	if s.memcached != nil {
-		s.memcached.Callers(add)
+		serve.Of(s.memcached).Callers(add)
 	}
 	if s.redis != nil {
-		s.redis.Callers(add)
+		serve.Of(s.redis).Callers(add)
 	}
 }

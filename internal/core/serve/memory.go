@@ -35,9 +35,8 @@ func NewBudget(l Limits) *budget.Budget {
 	return budget.New(max(minBudget, factor*min(l.MaxUntaken, math.MaxInt/(2*factor))))
 }
 
-// SetBudget makes s use the memory budget b, which other servers may share. Call it before s starts serving. It is a
-// function and not a method, because public types embed Server and would expose the method.
-func SetBudget(s *Server, b *budget.Budget) { s.budget = b }
+// SetBudget makes s use the memory budget b, which other servers may share. Call it before s starts serving.
+func (s *Server) SetBudget(b *budget.Budget) { s.budget = b }
 
 // Budget returns the server's budget, which accounts memory to this connection, or nil if the server has none.
 func (c *Conn) Budget() *budget.Budget { return c.budget }

@@ -34,8 +34,8 @@ type pusher struct {
 }
 
 // SlowReceivers returns how many connections of s have been closed because their clients did not keep up with their
-// pushes. It is a function and not a method, because public types embed Server and would expose the method.
-func SlowReceivers(s *Server) uint64 { return s.pusher.slowReceivers.Load() }
+// pushes.
+func (s *Server) SlowReceivers() uint64 { return s.pusher.slowReceivers.Load() }
 
 // schedule makes the pusher run another round, which writes the pushes of c unless c is nil.
 func (p *pusher) schedule(c *Conn) {

@@ -10,11 +10,10 @@ import (
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
-// This file tells a symptom.Tracker what the server's clients suffer. It exports functions and not methods, because
-// public types embed Server and would expose the methods.
+// This file tells a symptom.Tracker what the server's clients suffer.
 
 // TrackSymptoms makes s, a server of the named protocol, report to t. Call it before s starts serving.
-func TrackSymptoms(s *Server, t *symptom.Tracker, protocol string) {
+func (s *Server) TrackSymptoms(t *symptom.Tracker, protocol string) {
 	s.symptoms, s.protocol = t, protocol
 }
 
@@ -27,7 +26,7 @@ func AddSymptom(c *Conn, event symptom.Symptom, n int) {
 }
 
 // CountRefusal counts a refused request; see [symptom.Tracker.CountRefusals].
-func CountRefusal(s *Server) {
+func (s *Server) CountRefusal() {
 	if s.symptoms != nil {
 		s.symptoms.CountRefusals(s.protocol, 1)
 	}

@@ -14,7 +14,7 @@ func TestRefusedConnectionIsASymptom(t *testing.T) {
 	}
 	defer s.Close()
 	tracker := symptom.NewTracker()
-	TrackSymptoms(s, tracker, symptom.Redis)
+	s.TrackSymptoms(tracker, symptom.Redis)
 	results := make(chan error, 2)
 	for range 2 {
 		client, server := net.Pipe()

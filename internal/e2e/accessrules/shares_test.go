@@ -35,8 +35,8 @@ func newSmallSite(t *testing.T, limits serve.Limits) (*site, *budget.Budget) {
 	testutil.OK(t, err)
 	m, err := memcache.New(memcache.Config{Store: on, Logger: log, Limits: limits})
 	testutil.OK(t, err)
-	for _, one := range []*serve.Server{w.Server, r.Server, m.Server} {
-		serve.SetBudget(one, memory)
+	for _, one := range []*serve.Server{serve.Of(w), serve.Of(r), serve.Of(m)} {
+		one.SetBudget(memory)
 	}
 	s.hosts[on] = &host{on, w, r, m}
 	return s, memory
@@ -182,7 +182,7 @@ func TestBlockEndsTheWaitForARequestBuffer(t *testing.T) {
 			t.Fatal("no connection waits for memory")
 		}
 		s.block("blog")
-		if n := blog.redis.(*resp.Server).Server.Stats().Connections; n != 0 || memory.Input.Waiting() != 0 {
+		if n := serve.Of(blog.redis).Stats().Connections; n != 0 || memory.Input.Waiting() != 0 {
 			t.Errorf("%d connections remain after the block, and %d wait", n, memory.Input.Waiting())
 		}
 	})
