@@ -349,7 +349,7 @@ func testRequestTimeout(t *testing.T) {
 		c.want(wire.NotOK, wire.OpHave, []byte("free"))
 		s := i.Stats()
 		if s.Answered(wire.OpHave, wire.Disconnected) != 1 || s.Answered(wire.OpAdd, wire.Disconnected) != 1 {
-			t.Errorf("unexpected response counts: %+v", s.Answers)
+			t.Errorf("unexpected response counts: %+v", s)
 		}
 		if log := i.log.String(); log != "" {
 			t.Errorf("unexpected log output: %s", log)

@@ -178,7 +178,7 @@ func TestStats(t *testing.T) {
 	}
 	if s.Answered(wire.OpAdd, wire.MatchingSession) != 1 || s.Answered(wire.OpGet, wire.OK) != 1 ||
 		s.Answered(wire.OpRemove, wire.OK) != 0 {
-		t.Errorf("unexpected response counts: %+v", s.Answers)
+		t.Errorf("unexpected response counts: %+v", s)
 	}
 	if s.BytesIn != in {
 		t.Errorf("%d bytes in, want %d", s.BytesIn, in)

@@ -19,12 +19,12 @@ func (s *Servers) collect(out metrics.Out) {
 	}
 	if s.memcached != nil {
 		stats := s.memcached.Stats()
-		out.Listener("frontend_", &stats.Stats, "protocol", "memcached")
+		out.Listener("frontend_", &stats.ConnStats, "protocol", "memcached")
 		stats.Each(func(c string, status wire.Status, n uint64) { count("memcached", c, status, n) })
 	}
 	if s.redis != nil {
 		stats := s.redis.Stats()
-		out.Listener("frontend_", &stats.Stats, "protocol", "redis")
+		out.Listener("frontend_", &stats.ConnStats, "protocol", "redis")
 		stats.Each(func(c string, status wire.Status, n uint64) { count("redis", c, status, n) })
 		stats.EachRefusal(func(code string, n uint64) {
 			out.Counter("frontend_refusals_total",

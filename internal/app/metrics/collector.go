@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire/server"
 )
 
 // A Collector is a function that implements prometheus.Collector. It is called on each scrape, possibly concurrently,
@@ -50,7 +50,7 @@ func (out Out) Histogram(name, help string, bounds []float64, buckets []uint64, 
 }
 
 // Listener emits the connection and traffic metrics that all protocol servers share, with prefix added to each name.
-func (out Out) Listener(prefix string, s *serve.Stats, labels ...string) {
+func (out Out) Listener(prefix string, s *server.ConnStats, labels ...string) {
 	gauge := func(name, help string, v float64) { out.Gauge(prefix+name, help, v, labels...) }
 	counter := func(name, help string, v float64, more ...string) {
 		out.Counter(prefix+name, help, v, append(more, labels...)...)

@@ -26,7 +26,7 @@ import (
 
 // newSmallSite starts one node with the standard rules, whose servers have the given limits and share a memory budget
 // of 8 MiB.
-func newSmallSite(t *testing.T, limits serve.Limits) (*site, *budget.Budget) {
+func newSmallSite(t *testing.T, limits server.Limits) (*site, *budget.Budget) {
 	s := newRuledSite(t, 1)
 	on, log, memory := s.Leader().Store, warnings(s.log), budget.New(8<<20)
 	w, err := server.New(server.Config{Store: on, Logger: log, Limits: limits})
@@ -55,7 +55,7 @@ func countOpen(conns []net.Conn) (n int) {
 
 func TestConnectionsAreSharedByName(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s, _ := newSmallSite(t, serve.Limits{MaxConns: 10})
+		s, _ := newSmallSite(t, server.Limits{MaxConns: 10})
 		h := s.direct("").host
 		for _, protocol := range []fronttest.Server{h.wire, h.redis, h.memcached} {
 			open := func(name string) (conns []net.Conn) {
@@ -91,7 +91,7 @@ func TestMemoryIsSharedByName(t *testing.T) {
 			[]string{"SUBSCRIBE shop:" + strings.Repeat("x", 240)}},
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
-			s, memory := newSmallSite(t, serve.Limits{})
+			s, memory := newSmallSite(t, server.Limits{})
 			for i, full := 0, false; !full; {
 				blog := s.direct("blog").connect("SELECT 3")
 				synctest.Wait()
@@ -141,7 +141,7 @@ func TestPatternsAreSharedByName(t *testing.T) {
 
 func TestBlockingCommandsAreSharedByName(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s, _ := newSmallSite(t, serve.Limits{MaxRequests: 64}) // Four commands may be blocked.
+		s, _ := newSmallSite(t, server.Limits{MaxRequests: 64}) // Four commands may be blocked.
 		for range 4 {
 			s.direct("blog").connect("SELECT 3").send("BRPOP jobs 0")
 		}
@@ -155,7 +155,7 @@ func TestBlockingCommandsAreSharedByName(t *testing.T) {
 
 func TestRequestsInFlightAreSharedByName(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s, _ := newSmallSite(t, serve.Limits{MaxRequests: 64})
+		s, _ := newSmallSite(t, server.Limits{MaxRequests: 64})
 		blog, shop := s.direct("blog").raw(), s.direct("shop").raw()
 		shop.want(put("k"), wire.OK)
 		filter := wire.Filter{Kinds: wire.Published, Prefix: "blog:"}
@@ -172,7 +172,7 @@ func TestRequestsInFlightAreSharedByName(t *testing.T) {
 
 func TestBlockEndsTheWaitForARequestBuffer(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s, memory := newSmallSite(t, serve.Limits{MaxHeld: 1})
+		s, memory := newSmallSite(t, server.Limits{MaxHeld: 1})
 		testutil.OK(t, memory.Input.Take(s.context(), memory.Input.Limit()))
 		blog := s.direct("blog")
 		for range 4 {
