@@ -8,11 +8,15 @@
 // # Protocols
 //
 // The first byte that a client sends selects either the binary protocol or the text protocol, which includes the meta
-// commands. Each protocol has its own parser and response encoder (text.go, meta.go, binary.go). All three translate
-// requests to the same set of commands (command.go), which are executed in the same way for every protocol (op.go).
+// commands.
 //
 // # Ordering
 //
 // The requests of one connection take effect, and receive their responses, in the order in which they were sent.
 // Consecutive pipelined requests share one commit where possible.
+//
+// # Implementation
+//
+// Each protocol has its own parser and response encoder (text.go, meta.go, binary.go). All three translate requests to
+// the same set of commands (command.go), which are executed in the same way for every protocol (op.go).
 package memcache
