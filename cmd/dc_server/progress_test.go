@@ -3,11 +3,47 @@ package main
 import (
 	"context"
 	"io"
+	"log/slog"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
+
+func TestProgressLines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out testutil.Buffer
+		var requests atomic.Uint64
+		r := newProgressReporter(3, slog.New(slog.DiscardHandler))
+		r.stop() // as after a failed startup
+		r.start(&out, func() (uint64, int) { return requests.Load(), 10 - int(requests.Load()) })
+		defer r.stop()
+		want := ""
+		for _, step := range []struct {
+			responses int
+			pause     time.Duration
+			line      string
+		}{
+			{responses: 2},
+			{responses: 1, line: "operations 3 (+3), sessions 7 (+7)\n"},
+			{responses: 1, pause: time.Second, line: "operations 4 (+1), sessions 6 (-1)\n"},
+			{pause: time.Minute},
+		} {
+			for range step.responses {
+				requests.Add(1)
+				r.countResponse()
+			}
+			time.Sleep(step.pause)
+			synctest.Wait()
+			if want += step.line; out.String() != want {
+				t.Fatalf("got %q, want %q", out.String(), want)
+			}
+		}
+	})
+}
 
 // A blockedWriter is an io.Writer whose Write blocks until the channel named release is closed. It simulates a pipe to
 // a pager that is waiting for its user.

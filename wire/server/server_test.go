@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -281,34 +280,5 @@ func TestAcceptErrors(t *testing.T) {
 	broken := errors.New("broken")
 	if err := s.Serve(&failingListener{errs: []error{broken}}); err != broken {
 		t.Errorf("%v, want %v", err, broken)
-	}
-}
-
-func TestProgress(t *testing.T) {
-	i := start(t, "unix", server.Config{})
-	c := i.dial(t)
-	ctx, cancel := context.WithCancel(context.Background())
-	var out testutil.Buffer
-	done := make(chan error)
-	go func() { done <- i.ReportProgress(ctx, &out, 3) }()
-	n := 0
-	// The first line that ReportProgress writes also counts the requests that were made before ReportProgress was
-	// called.
-	testutil.Eventually(t, "a progress line is written", func() bool {
-		c.want(wire.OK, wire.OpAdd, add(fmt.Sprint(n), "data", time.Minute))
-		n++
-		return out.String() != ""
-	})
-	progress := regexp.MustCompile(`^operations (\d+) \(\+(\d+)\), sessions \d+ \(\+\d+\)\n`)
-	if line := out.String(); !progress.MatchString(line) {
-		t.Errorf("malformed progress line %q", line)
-	}
-	if err := i.ReportProgress(ctx, io.Discard, 1); err == nil {
-		t.Error("a second concurrent ReportProgress succeeded, want an error")
-	}
-	cancel()
-	testutil.OK(t, <-done)
-	if err := i.ReportProgress(ctx, io.Discard, 0); err == nil {
-		t.Error("ReportProgress with an interval of 0 succeeded, want an error")
 	}
 }
