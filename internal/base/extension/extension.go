@@ -3,6 +3,8 @@
 //
 // An extension is found by the store's exact type, and not by a method. A wrapper that embeds the store would inherit
 // any method. The servers would then send requests through the inherited methods, and bypass the wrapper's overrides.
+//
+// The public servers register their cores in the same way; see serve.Of.
 package extension
 
 import "reflect"
