@@ -9,7 +9,7 @@ import (
 )
 
 // CheckNode returns an error if Open would refuse the node stored in c.Dir, because the node has a different name or
-// log kind, has left its cluster or is too old (ErrTooOld), or because the caller may not open its files. It changes
+// log kind, has left its cluster or is too old, or because the caller may not open its files. It changes
 // nothing.
 func (c Config) CheckNode() error {
 	if err := datadir.CheckAccess(c.Dir); err != nil {
@@ -23,7 +23,7 @@ func (c Config) CheckNode() error {
 		err = id.CheckUsable(c.Dir, c.Name)
 	}
 	if err == nil {
-		err = raftlog.CheckKind(c.Dir, c.RaftLog)
+		err = raftlog.CheckKind(c.Dir, raftlog.Kind(c.RaftLog))
 	}
 	if err == nil {
 		err = c.checkOldData(id)

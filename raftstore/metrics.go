@@ -8,7 +8,6 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
-	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
 // Metrics holds a node's counters and histograms since Open. [Status] describes the node's current state. The fields
@@ -40,16 +39,10 @@ type Metrics struct {
 	// "split" (two clusters share the list Config.Cluster) or "stopped".
 	NotReady string
 
-	// Clocks holds the clock offset of each reachable member, sorted by name. It is empty until a majority of the
-	// voters has reported its time.
-	Clocks []ClockOffset
+	// Clocks maps the name of each reachable member to how far its wall clock is ahead of the median of the voters'
+	// clocks. It is empty until a majority of the voters has reported its time.
+	Clocks map[string]time.Duration
 }
-
-// A ClockOffset is how far a member's wall clock is ahead of the median of the voters' clocks. It has these fields:
-//
-//	Node   string        // the member's name
-//	Offset time.Duration // negative if the member's clock is behind
-type ClockOffset = logtime.Offset
 
 // A Histogram counts values in buckets. Buckets[i] counts the values above Bounds[i-1] and up to Bounds[i]. There is
 // one more bucket than there are bounds, for the values above the last bound.
@@ -78,7 +71,11 @@ func (h *Histogram) add(v float64) {
 func (s *Store) Metrics() Metrics {
 	m := s.cfg.counters.snapshot()
 	if n := s.node.Load(); n != nil {
-		m.Clocks, m.NotReady = n.ClockOffsets(), notReadyCause(s.Ready())
+		m.NotReady = notReadyCause(s.Ready())
+		m.Clocks = make(map[string]time.Duration)
+		for _, clock := range n.ClockOffsets() {
+			m.Clocks[clock.Node] = clock.Offset
+		}
 		members := n.Raft.Members()
 		m.Voters, _ = raftnode.Count(members)
 		m.Nonvoters = len(members) - m.Voters

@@ -216,6 +216,6 @@ func TestRecoverFromContentAhead(t *testing.T) {
 func forEachLogKind(t *testing.T, f func(*testing.T, LogKind)) {
 	t.Parallel()
 	for _, kind := range raftlog.Kinds {
-		testutil.RunBubble(t, kind.String(), func(t *testing.T) { f(t, kind) })
+		testutil.RunBubble(t, kind.String(), func(t *testing.T) { f(t, LogKind(kind)) })
 	}
 }

@@ -59,9 +59,9 @@ func convertLog(ctx context.Context, c *call) error {
 	if c.to == "" {
 		return config.Usagef(`"convert-log" needs the kind of Raft log to convert to: give -to bolt or -to wal`)
 	}
-	to, err := raftstore.ParseLogKind(c.to)
-	if err != nil {
-		return config.Usagef("-to: %w", err)
+	var to raftstore.LogKind
+	if config.OneOf(&to, raftstore.LogBolt, raftstore.LogWAL)(c.to) != nil {
+		return config.Usagef("-to: log kind must be bolt or wal, not %q", c.to)
 	}
 	done, err := offline.ConvertLog(ctx, c.data, to)
 	switch {

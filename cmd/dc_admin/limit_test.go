@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -23,7 +22,7 @@ func TestLimitNeedsACluster(t *testing.T) {
 func TestDescribeLoss(t *testing.T) {
 	const half = "about 100 of the 200 keys in database 1 (1.0 KiB of 2.0 KiB)"
 	for name, c := range map[string]struct {
-		old  dblimit.Limit
+		old  raftstore.Limit
 		req  admin.LimitRequest
 		want string
 	}{
@@ -31,10 +30,10 @@ func TestDescribeLoss(t *testing.T) {
 		"keys":            {req: admin.LimitRequest{MaxKeys: new(int64(100))}, want: half},
 		"enough":          {req: admin.LimitRequest{MaxKeys: new(int64(200))}},
 		"kept":            {req: admin.LimitRequest{MaxKeys: new(int64(1)), Keep: new(true)}},
-		"no longer kept":  {dblimit.Limit{MaxKeys: 100, Keep: true}, admin.LimitRequest{Keep: new(false)}, half},
-		"unchanged limit": {dblimit.Limit{MaxKeys: 199}, admin.LimitRequest{AllowFlush: new(true)}, ""},
+		"no longer kept":  {raftstore.Limit{MaxKeys: 100, Keep: true}, admin.LimitRequest{Keep: new(false)}, half},
+		"unchanged limit": {raftstore.Limit{MaxKeys: 199}, admin.LimitRequest{AllowFlush: new(true)}, ""},
 	} {
-		d := dblimit.Database{DB: 1, Limit: c.old, Keys: 200, Bytes: 2048}
+		d := raftstore.Database{DB: 1, Limit: c.old, Keys: 200, Bytes: 2048}
 		if got := describeLoss(d, &c.req, &raftstore.Status{}); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
@@ -43,13 +42,13 @@ func TestDescribeLoss(t *testing.T) {
 
 func TestDeclaresCache(t *testing.T) {
 	for name, c := range map[string]struct {
-		old  dblimit.Limit
+		old  raftstore.Limit
 		req  admin.LimitRequest
 		want bool
 	}{
 		"first limit":    {req: admin.LimitRequest{MaxKeys: new(int64(9))}, want: true},
-		"no longer kept": {dblimit.Limit{MaxBytes: 9, Keep: true}, admin.LimitRequest{Keep: new(false)}, true},
-		"higher limit":   {old: dblimit.Limit{MaxKeys: 5}, req: admin.LimitRequest{MaxKeys: new(int64(9))}},
+		"no longer kept": {raftstore.Limit{MaxBytes: 9, Keep: true}, admin.LimitRequest{Keep: new(false)}, true},
+		"higher limit":   {old: raftstore.Limit{MaxKeys: 5}, req: admin.LimitRequest{MaxKeys: new(int64(9))}},
 		"kept":           {req: admin.LimitRequest{MaxKeys: new(int64(9)), Keep: new(true)}},
 		"only flushes":   {req: admin.LimitRequest{AllowFlush: new(true)}},
 	} {
@@ -75,17 +74,17 @@ func TestSmallByteLimitNeedsAUnit(t *testing.T) {
 
 func TestPolicyOf(t *testing.T) {
 	for _, c := range []struct {
-		limit            dblimit.Limit
+		limit            raftstore.Limit
 		isClusterLimited bool
 		want             string
 	}{
-		{dblimit.Limit{AllowFlush: true}, false, "refuse"},
-		{dblimit.Limit{}, true, "evict"},
-		{dblimit.Limit{MaxKeys: 1}, false, "evict"},
-		{dblimit.Limit{MaxBytes: 1}, false, "evict"},
-		{dblimit.Limit{MaxKeys: 1, Keep: true}, true, "keep"},
+		{raftstore.Limit{AllowFlush: true}, false, "refuse"},
+		{raftstore.Limit{}, true, "evict"},
+		{raftstore.Limit{MaxKeys: 1}, false, "evict"},
+		{raftstore.Limit{MaxBytes: 1}, false, "evict"},
+		{raftstore.Limit{MaxKeys: 1, Keep: true}, true, "keep"},
 	} {
-		if got := policyOf(dblimit.Database{Limit: c.limit}, c.isClusterLimited); got != c.want {
+		if got := policyOf(raftstore.Database{Limit: c.limit}, c.isClusterLimited); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

@@ -114,7 +114,7 @@ func (c *call) showRings(path string) error {
 	}
 	list := []sealRing{}
 	for i, r := range rings {
-		list = append(list, sealRing{r.ID.String(), r.Fingerprint, r.Epoch.Seconds(), r.Until, i == len(rings)-1})
+		list = append(list, sealRing{r.ID, r.Fingerprint, r.Epoch.Seconds(), r.Until, i == len(rings)-1})
 	}
 	if c.json {
 		return c.printJSON(list)

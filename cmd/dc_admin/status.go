@@ -43,7 +43,7 @@ func status(ctx context.Context, c *call) error {
 		// Ignore the error: the member list only adds detail to the explanation of why there is no leader.
 		list, _ := c.node.Members(ctx)
 		c.printNoLeader(s, list)
-		if raftstore.MajorityLost(list) != nil {
+		if admin.MajorityLost(list) != nil {
 			s.Reason = "" // Clear the reason so that it is not printed twice: printNoLeader has already printed it.
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
@@ -219,7 +219,7 @@ func TestResentWriteGetsItsRefusal(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newOutageRig(t, "proxy")
 		c := r.dial("SET first v")
-		testutil.OK(t, r.cluster.Leader().ChangeLimit(t.Context(), 0, func(l *dblimit.Limit) {
+		testutil.OK(t, r.cluster.Leader().ChangeLimit(t.Context(), 0, func(l *raftstore.Limit) {
 			l.MaxKeys, l.Keep = 1, true
 		}))
 		for _, write := range []string{"INCR second", "LPUSH list v"} {

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -18,8 +17,8 @@ func TestDiskLimitIsReportedByFollowers(t *testing.T) {
 }
 
 func TestNearlyFullKeptDatabaseNamesItsLimit(t *testing.T) {
-	limit := dblimit.Limit{MaxKeys: 100, MaxBytes: 1024, Keep: true}
-	for want, d := range map[string]dblimit.Database{
+	limit := raftstore.Limit{MaxKeys: 100, MaxBytes: 1024, Keep: true}
+	for want, d := range map[string]raftstore.Database{
 		"its own limit of 100 keys": {Limit: limit, Keys: 90, Bytes: 850, Full: 0.9},
 		"its own limit of 1.0 KiB":  {Limit: limit, Keys: 85, Bytes: 1000, Full: 0.976},
 		"kept databases together":   {Limit: limit, Keys: 85, Bytes: 850, Full: 1},
@@ -32,10 +31,10 @@ func TestNearlyFullKeptDatabaseNamesItsLimit(t *testing.T) {
 }
 
 func TestKeptWithoutLimit(t *testing.T) {
-	list := dblimit.Databases{
-		{DB: 0, Limit: dblimit.Limit{Keep: true}},
-		{DB: 1, Limit: dblimit.Limit{Keep: true, MaxKeys: 9}},
-		{DB: 2, Limit: dblimit.Limit{Keep: true, MaxBytes: 9}},
+	list := raftstore.Databases{
+		{DB: 0, Limit: raftstore.Limit{Keep: true}},
+		{DB: 1, Limit: raftstore.Limit{Keep: true, MaxKeys: 9}},
+		{DB: 2, Limit: raftstore.Limit{Keep: true, MaxBytes: 9}},
 		{DB: 3},
 	}
 	for db, want := range []int{1, 0, 0, 0} {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -15,7 +14,7 @@ func databasesOf(s raftstore.Status, members []raftstore.Member) raftstore.Datab
 	for _, m := range members {
 		for _, theirs := range m.Databases.List() {
 			// A new limit ends the warnings, so ignore a member that still has another limit.
-			isSame := func(d dblimit.Database) bool { return d.DB == theirs.DB && d.Limit == theirs.Limit }
+			isSame := func(d raftstore.Database) bool { return d.DB == theirs.DB && d.Limit == theirs.Limit }
 			if at := slices.IndexFunc(list, isSame); at >= 0 {
 				list[at].Evicting = cmp.Or(list[at].Evicting, theirs.Evicting)
 				list[at].Refusing = cmp.Or(list[at].Refusing, theirs.Refusing)

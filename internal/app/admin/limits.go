@@ -31,8 +31,8 @@ func (req LimitRequest) String() string {
 
 // Limits is the response of GET and POST /v1/limits.
 type Limits struct {
-	Databases dblimit.Databases `json:"databases"`
-	Warnings  []string          `json:"warnings,omitempty"` // missing or excessive limits, and recent losses
+	Databases raftstore.Databases `json:"databases"`
+	Warnings  []string            `json:"warnings,omitempty"` // missing or excessive limits, and recent losses
 }
 
 func (s *Server) handleLimits() {
@@ -52,8 +52,8 @@ func (s *Server) handleLimits() {
 // limits makes the change req, unless it is nil, and returns all limits.
 func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, err error) {
 	node, ok := s.node.(interface {
-		ChangeLimit(context.Context, uint8, func(*dblimit.Limit)) error
-		Databases(context.Context) (dblimit.Databases, error)
+		ChangeLimit(context.Context, uint8, func(*raftstore.Limit)) error
+		Databases(context.Context) (raftstore.Databases, error)
 	})
 	switch {
 	case !ok:
@@ -71,18 +71,18 @@ func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, 
 	for _, p := range evictionProblems(list) {
 		warnings = append(warnings, p.Text)
 	}
-	return Limits{append(dblimit.Databases{}, list...), warnings}, err
+	return Limits{append(raftstore.Databases{}, list...), warnings}, err
 }
 
 // Apply makes the requested change to l.
-func (req *LimitRequest) Apply(l *dblimit.Limit) {
+func (req *LimitRequest) Apply(l *raftstore.Limit) {
 	l.MaxKeys, l.MaxBytes = *cmp.Or(req.MaxKeys, &l.MaxKeys), *cmp.Or(req.MaxBytes, &l.MaxBytes)
 	l.Keep, l.AllowFlush = *cmp.Or(req.Keep, &l.Keep), *cmp.Or(req.AllowFlush, &l.AllowFlush)
 }
 
 // keptWithoutLimit returns a warning for each kept database that has no limit of its own. If req is not nil, it checks
 // only the database that req has changed.
-func keptWithoutLimit(list dblimit.Databases, req *LimitRequest) (warnings []string) {
+func keptWithoutLimit(list raftstore.Databases, req *LimitRequest) (warnings []string) {
 	for _, d := range list {
 		if req != nil && *req.DB != d.DB {
 			continue
@@ -97,8 +97,8 @@ func keptWithoutLimit(list dblimit.Databases, req *LimitRequest) (warnings []str
 }
 
 // overcommitted returns warnings if the databases cannot all reach their limits within the limits of the node s.
-func overcommitted(list dblimit.Databases, s raftstore.Status) (warnings []string) {
-	check := func(flag string, cluster int64, format func(int64) string, limitOf func(dblimit.Database) int64) {
+func overcommitted(list raftstore.Databases, s raftstore.Status) (warnings []string) {
+	check := func(flag string, cluster int64, format func(int64) string, limitOf func(raftstore.Database) int64) {
 		var all, kept float64 // Sums of integers could overflow.
 		for _, d := range list {
 			all += float64(limitOf(d))
@@ -116,8 +116,8 @@ func overcommitted(list dblimit.Databases, s raftstore.Status) (warnings []strin
 		}
 	}
 	check("-sessions", int64(s.Limit), func(n int64) string { return fmt.Sprint(n, " keys") },
-		func(d dblimit.Database) int64 { return d.MaxKeys })
-	check("-max-bytes", s.MaxBytes, bytesize.Format, func(d dblimit.Database) int64 { return d.MaxBytes })
+		func(d raftstore.Database) int64 { return d.MaxKeys })
+	check("-max-bytes", s.MaxBytes, bytesize.Format, func(d raftstore.Database) int64 { return d.MaxBytes })
 	return warnings
 }
 

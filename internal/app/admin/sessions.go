@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/nodeerr"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -198,7 +199,7 @@ func (s *Server) restore(w http.ResponseWriter, r *http.Request) {
 	done, err := s.node.Restore(ctx, &idleTimeoutStream{r: r.Body, control: control}, discard)
 	if err = s.explainNoLeader(ctx, err); err != nil {
 		log.Warn("admin request failed", "error", err)
-		if errors.Is(err, raftstore.ErrOccupied) {
+		if errors.Is(err, nodeerr.ErrOccupied) {
 			err = &Error{Code: http.StatusConflict, Message: err.Error(), Hint: "Use -discard to replace the " +
 				"existing data."}
 		}

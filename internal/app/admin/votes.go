@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/distcache/distcache/internal/base/quorumloss"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -40,11 +41,11 @@ func Votes(members []raftstore.Member) string {
 	if len(down) > 0 {
 		text += "; no response from " + strings.Join(down, ", ")
 	}
-	if loss := raftstore.MajorityLost(members); loss != nil {
+	if loss := MajorityLost(members); loss != nil {
 		return text + "; " + loss.String() + recoveryAdvice(loss)
 	}
 	if len(lost) > 0 {
-		text += "; " + raftstore.DirectoriesLost(lost)
+		text += "; " + quorumloss.DirectoriesLost(lost)
 	}
 	if len(up) < quorum {
 		text += missingVotersAdvice
@@ -52,12 +53,23 @@ func Votes(members []raftstore.Member) string {
 	return text
 }
 
+// MajorityLost checks whether members have permanently lost their quorum. It returns nil if a quorum is still possible.
+func MajorityLost(members []raftstore.Member) *quorumloss.Loss {
+	var all []quorumloss.Member
+	for _, m := range members {
+		all = append(all, quorumloss.Member{Name: m.Name, Voter: m.Voter, IsReplaced: m.Instead != "",
+			Elsewhere: m.Elsewhere, IsUnreachable: m.Error != "" || m.Role == raftstore.RoleUnreachable,
+			Sessions: m.Sessions, LastIndex: m.LastIndex, LastTerm: m.LastTerm})
+	}
+	return quorumloss.Detect(all)
+}
+
 // missingVotersAdvice is the remedy for a lost quorum if the unreachable voters may or may not still exist.
 const missingVotersAdvice = `; if the missing voters are permanently lost, see "dc_admin help recover"`
 
 // recoveryAdvice returns instructions for recovering a cluster that has permanently lost its quorum. The text is meant
 // to follow the description of the loss. It is "" if no reachable node has data to recover from.
-func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
+func recoveryAdvice(l *quorumloss.Loss) (text string) {
 	switch {
 	case l.Best.Name == "":
 		return ""

@@ -182,7 +182,7 @@ func TestRulesSurvive(t *testing.T) {
 			testutil.OK(t, err)
 			testutil.OK(t, n.ReloadSeal())
 			time.Sleep(3 * time.Minute) // The node encrypts all data with the new ring.
-			testutil.OK(t, offline.DropSealRing(n.Config.Seal, old.ID.String()))
+			testutil.OK(t, offline.DropSealRing(n.Config.Seal, old.ID))
 			n.Restart()
 		},
 		"recovery": func(t *testing.T, s *site, n *testcluster.Node) {

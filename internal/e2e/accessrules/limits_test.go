@@ -34,7 +34,7 @@ func (s *site) limit(db uint8, l raftstore.Limit) {
 func (s *site) awaitEviction() {
 	s.t.Helper()
 	testutil.Eventually(s.t, "the surplus is evicted", func() bool {
-		return !slices.ContainsFunc(s.Leader().Status().Databases.List(), func(d dblimit.Database) bool {
+		return !slices.ContainsFunc(s.Leader().Status().Databases.List(), func(d raftstore.Database) bool {
 			return !d.Keep && d.Full > 1
 		})
 	})
@@ -296,8 +296,8 @@ func TestClientsCannotChangeLimits(t *testing.T) {
 			s.change(func(p *access.Policy) { p.Rules = rules })
 			for _, name := range []string{"root", "shop"} {
 				c := s.direct(name).raw()
-				for _, r := range slices.Concat(writesOf(store.Name{Key: string(l.Key(1))}),
-					writesOf(store.Name{Key: string(l.Key(0))})) {
+				for _, r := range slices.Concat(writesOf(store.Name{Key: string(dblimit.Limit(l).Key(1))}),
+					writesOf(store.Name{Key: string(dblimit.Limit(l).Key(0))})) {
 					c.send(r)
 					if status, _ := c.receive(); status == wire.OK {
 						t.Errorf("%s may send %v for the record of a limit", name, r.op)

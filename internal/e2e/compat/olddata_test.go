@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/nodeerr"
 	"github.com/distcache/distcache/internal/testkit/recorded"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -82,7 +83,7 @@ func TestOldDataCannotBeHeld(t *testing.T) {
 			holding.HoldLevel = true
 			_, openErr := raftstore.Open(holding)
 			for what, err := range map[string]error{"Open": openErr, "CheckNode": holding.CheckNode()} {
-				if !errors.Is(err, raftstore.ErrTooOld) || !strings.Contains(err.Error(), "Remove -hold-level") {
+				if !errors.Is(err, nodeerr.ErrTooOld) || !strings.Contains(err.Error(), "Remove -hold-level") {
 					t.Errorf("%s: got %v, want ErrTooOld and the remedy", what, err)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/nodeerr"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -63,7 +64,7 @@ func TestCopyIsNoWitness(t *testing.T) {
 		original := s.followers[0]
 		copied := copyNode(t, original)
 		s.startWitness(original)
-		s.wantNoWitness(copied, raftstore.ErrCopy)
+		s.wantNoWitness(copied, nodeerr.ErrCopy)
 	})
 }
 
@@ -83,7 +84,7 @@ func TestReplacedNodeIsNoWitness(t *testing.T) {
 		if s.leaderAccepts(oldProof) {
 			t.Error("the leader accepts the proof of the replaced node")
 		}
-		s.wantNoWitness(original, raftstore.ErrCopy)
+		s.wantNoWitness(original, nodeerr.ErrCopy)
 	})
 }
 

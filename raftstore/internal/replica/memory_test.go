@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/keymemory"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
@@ -59,13 +58,13 @@ func setLimit(t *testing.T, s *raftstore.Store, db uint8, l raftstore.Limit) {
 	testutil.OK(t, s.ChangeLimit(rafttest.Ctx(t), db, func(old *raftstore.Limit) { *old = l }))
 }
 
-func database(s *raftstore.Store, db uint8) dblimit.Database {
+func database(s *raftstore.Store, db uint8) raftstore.Database {
 	for _, d := range s.Status().Databases.List() {
 		if d.DB == db {
 			return d
 		}
 	}
-	return dblimit.Database{}
+	return raftstore.Database{}
 }
 
 // wantCode sends a Redis command, and checks how its one-line reply begins.

@@ -119,10 +119,10 @@ func counts(out metrics.Out, m raftstore.Metrics) {
 	out.Counter("raft_elections_total", "Elections started by this node.", float64(m.Elections))
 	out.Counter("raft_leader_changes_total",
 		"Leader changes seen by this node, at most one per term.", float64(m.LeaderChanges))
-	for _, c := range m.Clocks {
+	for name, offset := range m.Clocks {
 		out.Gauge("clock_offset_seconds",
 			"How far a member's wall clock is ahead of the median of the voters' clocks, as measured by this node.",
-			c.Offset.Seconds(), "node", c.Node)
+			offset.Seconds(), "node", name)
 	}
 	histogram := func(name, help string, h raftstore.Histogram) {
 		out.Histogram(name, help, h.Bounds, h.Buckets, h.Sum)

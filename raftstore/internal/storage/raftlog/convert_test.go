@@ -288,14 +288,3 @@ func TestConvertKeepsOwner(t *testing.T) {
 		t.Errorf("got owner %d:%d, %v; want 65534:65533", uid, gid, err)
 	}
 }
-
-func TestParseKind(t *testing.T) {
-	for _, k := range Kinds {
-		if got, err := ParseKind(k.String()); got != k || err != nil {
-			t.Errorf("%s: %v, %v", k, got, err)
-		}
-	}
-	if _, err := ParseKind("boltdb"); err == nil || !strings.Contains(err.Error(), "bolt or wal") {
-		t.Error(err)
-	}
-}

@@ -1,12 +1,9 @@
 package raftlog
 
-import (
-	"fmt"
-)
-
 // A Kind is a file format for a node's Raft log and votes. Nodes of the same cluster may use different kinds.
 type Kind int
 
+// The values equal those of raftstore.LogKind.
 const (
 	// Bolt stores the log in one bbolt file. Each write takes two fsyncs.
 	Bolt Kind = iota
@@ -17,22 +14,12 @@ const (
 // Kinds lists every supported Kind.
 var Kinds = []Kind{Bolt, WAL}
 
-// String returns "bolt" or "wal", the names that ParseKind accepts.
+// String returns "bolt" or "wal".
 func (k Kind) String() string {
 	if k == WAL {
 		return "wal"
 	}
 	return "bolt"
-}
-
-// ParseKind parses "bolt" or "wal".
-func ParseKind(s string) (Kind, error) {
-	for _, k := range Kinds {
-		if s == k.String() {
-			return k, nil
-		}
-	}
-	return 0, fmt.Errorf("log kind must be bolt or wal, not %q", s)
 }
 
 // File returns the name of the log's file or directory within the data directory.

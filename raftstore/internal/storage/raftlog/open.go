@@ -85,6 +85,9 @@ func (e *OtherKindError) Error() string {
 	return fmt.Sprintf("%v: the raft log in %s is of kind %s, not %s", ErrForeign, e.Dir, e.Kind, e.Kind.other())
 }
 
+// ExistingKind implements nodeerr.LogKindError.
+func (e *OtherKindError) ExistingKind() string { return e.Kind.String() }
+
 func (e *OtherKindError) Unwrap() error { return ErrForeign }
 
 // wrapLogError prefixes err with "raft log:". It returns nil and ErrForeign errors unchanged, since the latter already
