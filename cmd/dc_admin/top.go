@@ -304,7 +304,7 @@ func loadCells(m raftstore.Member) []string {
 		return cells
 	}
 	cells[8] = formatNumber(float64(m.Lag), 1000)
-	r := m.Recent
+	r := admin.Stats(m.Recent)
 	if r == nil {
 		return cells
 	}

@@ -107,7 +107,7 @@ func TestTopKeepsItsLayout(t *testing.T) {
 	node := recordedNode(t)
 	before := clusterView{admin.Summarize(node.status, node.members)}.lines(topWidth)
 	for i, m := range node.members {
-		m.Recent.Rate, m.Recent.P99, m.Recent.LogSync = 99_970, 0.9999, 100
+		admin.Stats(m.Recent).Rate, admin.Stats(m.Recent).P99, admin.Stats(m.Recent).LogSync = 99_970, 0.9999, 100
 		if m.Name == "n3" {
 			node.members[i] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable,
 				Error: strings.Repeat("long error ", 20)}

@@ -37,7 +37,7 @@ func TestRequestStatistics(t *testing.T) {
 				switch {
 				case f.Recent.Misses == 0 || f.Recent.P99 == 0 || f.Recent.Connections == 0:
 					return errors.New(text)
-				case len(o.Members) != 1 || o.Members[0].Recent == nil || o.Members[0].Recent.Misses == 0:
+				case len(o.Members) != 1 || o.Members[0].Recent == nil || admin.Stats(o.Members[0].Recent).Misses == 0:
 					return errors.New(seen)
 				}
 				return nil

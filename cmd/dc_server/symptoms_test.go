@@ -186,7 +186,7 @@ func TestOnlyLastingOverloadIsNamed(t *testing.T) {
 		for _, overloads = range step.counts {
 			p.setLoad(new(loadstats.Recent))
 		}
-		warnings := p.back.node.Status().Recent.Warnings[symptom.KindOverload]
+		warnings := admin.Stats(p.back.node.Status().Recent).Warnings[symptom.KindOverload]
 		if len(warnings) != step.want || strings.Count(log.String(), "the cluster is overloaded") != step.want {
 			t.Fatalf("after step %d, the warnings are %q, and the log is %q", i, warnings, log.String())
 		}

@@ -124,7 +124,7 @@ func TestAdminFields(t *testing.T) {
 		"### Member":       jsonFields(reflect.TypeFor[raftstore.Member]()),
 		"### Process":      jsonFields(reflect.TypeFor[raftstore.Process]()),
 		"### Database":     jsonFields(reflect.TypeFor[raftstore.Databases]().Elem()),
-		"### Load":         jsonFields(reflect.TypeFor[raftstore.Recent]()),
+		"### Load":         jsonFields(reflect.TypeFor[loadstats.Recent]()),
 		"### Slow request": jsonFields(reflect.TypeFor[loadstats.Slow]()),
 		"### Problem":      jsonFields(reflect.TypeFor[loadstats.Problem]()),
 		"### Server":       jsonFields(reflect.TypeFor[proxy.ServerStatus]()),

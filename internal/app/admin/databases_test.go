@@ -29,7 +29,7 @@ func TestRestartedNodeReportsWhatTheOthersRemember(t *testing.T) {
 func TestOutageIsNotReportedAsAShareOfFailures(t *testing.T) {
 	for role, want := range map[raftstore.Role]bool{raftstore.RoleLeader: true, raftstore.RoleCandidate: false} {
 		failing := raftstore.Process{Recent: &raftstore.Recent{}}
-		failing.Recent.Rate, failing.Recent.Failed = 10, 2
+		Stats(failing.Recent).Rate, Stats(failing.Recent).Failed = 10, 2
 		o := Summarize(raftstore.Status{Node: "n1"}, []raftstore.Member{{Name: "n1", Role: role, Voter: true,
 			Process: failing}})
 		if got := slices.ContainsFunc(o.Problems, func(p loadstats.Problem) bool {

@@ -8,12 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore"
 )
 
 const (
-	// historyStep is the interval between two samples of the cluster's statistics. Each sample (a raftstore.Recent)
+	// historyStep is the interval between two samples of the cluster's statistics. Each sample (a loadstats.Recent)
 	// covers exactly this long, so the history has no gaps.
 	historyStep = 5 * time.Second
 	// historyLength is the number of samples in an hour.
@@ -23,15 +24,15 @@ const (
 // chartSeries lists the statistics that are recorded for the web page's charts, with their JSON names.
 var chartSeries = []struct {
 	name  string
-	value func(*raftstore.Recent) float64
+	value func(*loadstats.Recent) float64
 }{
-	{"requests_per_second", func(r *raftstore.Recent) float64 { return r.Rate }},
-	{"failures_per_second", func(r *raftstore.Recent) float64 { return r.Failed }},
-	{"p99_seconds", func(r *raftstore.Recent) float64 { return r.P99 }},
-	{"log_sync_seconds", func(r *raftstore.Recent) float64 { return r.LogSync }},
-	{"machine_busy", func(r *raftstore.Recent) float64 { return r.Busy }},
-	{"memory_bytes", func(r *raftstore.Recent) float64 { return float64(r.Memory) }},
-	{"disk_bytes_free", func(r *raftstore.Recent) float64 { return float64(r.DiskFree) }},
+	{"requests_per_second", func(r *loadstats.Recent) float64 { return r.Rate }},
+	{"failures_per_second", func(r *loadstats.Recent) float64 { return r.Failed }},
+	{"p99_seconds", func(r *loadstats.Recent) float64 { return r.P99 }},
+	{"log_sync_seconds", func(r *loadstats.Recent) float64 { return r.LogSync }},
+	{"machine_busy", func(r *loadstats.Recent) float64 { return r.Busy }},
+	{"memory_bytes", func(r *loadstats.Recent) float64 { return float64(r.Memory) }},
+	{"disk_bytes_free", func(r *loadstats.Recent) float64 { return float64(r.DiskFree) }},
 }
 
 // A History holds up to an hour of every member's statistics, for the web page's charts.
@@ -91,7 +92,7 @@ func (s *Server) sample(ctx context.Context) clusterSample {
 		}
 		values := make([]float64, len(chartSeries))
 		for i, series := range chartSeries {
-			values[i] = series.value(m.Recent)
+			values[i] = series.value(Stats(m.Recent))
 		}
 		sample.members[m.Name] = values
 	}

@@ -24,7 +24,7 @@ func TestHistory(t *testing.T) {
 			s.RecordHistory(ctx)
 			return s.recorder.history()
 		}
-		node.members[1].Recent.Rate, node.members[2].Recent.Rate = 20, 30
+		Stats(node.members[1].Recent).Rate, Stats(node.members[2].Recent).Rate = 20, 30
 		record(historyStep)
 		node.members[1] = raftstore.Member{Name: "n2", Role: raftstore.RoleUnreachable}
 		h := record(historyStep)

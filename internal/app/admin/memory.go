@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -21,7 +22,7 @@ type Memory struct {
 	Sessions func() int // returns the current number of sessions
 	Version  string     // version of dc_server
 	Started  time.Time
-	Recent   func() *raftstore.Recent // returns recent load statistics; may be nil
+	Recent   func() *loadstats.Recent // returns recent load statistics; may be nil
 	// Records holds the Redis and memcached keys. If it is nil, the /v1/records routes are not served.
 	Records store.Keyspace
 }
@@ -31,7 +32,7 @@ func (m Memory) Status() raftstore.Status {
 	s := raftstore.Status{Node: m.Name, Role: RoleMemory, Sessions: m.Sessions(), Limit: m.Limit,
 		Process: raftstore.Process{Version: m.Version, Uptime: int64(time.Since(m.Started).Seconds())}}
 	if m.Recent != nil {
-		s.Recent = m.Recent()
+		s.Recent = NewRecent(m.Recent())
 	}
 	if counter, ok := m.Records.(store.Counter); ok {
 		s.Bytes, _ = counter.Size()

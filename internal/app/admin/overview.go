@@ -103,7 +103,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 	found := []loadstats.Slow{}
 	for i := range members {
-		if r := members[i].Recent; r != nil {
+		if r := Stats(members[i].Recent); r != nil {
 			for _, one := range r.Slowest {
 				one.Node = members[i].Name
 				found = append(found, one)
@@ -132,7 +132,7 @@ func FailingRequests(node string, r *loadstats.Recent) []loadstats.Problem {
 // performanceProblems diagnoses the member m from its recent statistics: failing requests, a dominant client, CPU
 // starvation, a slow disk or a slow network. members is the whole cluster, for comparison.
 func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found []loadstats.Problem) {
-	r := m.Recent
+	r := Stats(m.Recent)
 	if r == nil { // the member is unreachable, or has not measured its load yet
 		return nil
 	}
@@ -156,7 +156,7 @@ func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found
 
 // cpuStarved reports whether the statistics r show a node that is short of CPU time. Two conditions must hold: the node
 // often waits for a CPU, and it either uses a lot of CPU or responds slowly.
-func cpuStarved(r *raftstore.Recent) bool {
+func cpuStarved(r *loadstats.Recent) bool {
 	return r.Waits >= highCPUWaitRatio && (r.Processors >= highCPUUsage || seconds(max(r.P99, r.Round)) >= slowResponse)
 }
 
@@ -166,19 +166,20 @@ func cpuStarved(r *raftstore.Recent) bool {
 // A CPU shortage also lengthens the leader's wait, but it slows down fsyncs too. So if a member is short of CPU, the
 // network is blamed only if the wait is much longer than the slowest fsync.
 func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
-	if leader.Role != raftstore.RoleLeader || seconds(leader.Recent.Round) < slowRound {
+	round := Stats(leader.Recent).Round
+	if leader.Role != raftstore.RoleLeader || seconds(round) < slowRound {
 		return false
 	}
 	short, sync := false, 0.0
 	for i := range members {
-		if r := members[i].Recent; r != nil {
+		if r := Stats(members[i].Recent); r != nil {
 			if syncsSlowly(&members[i], members) {
 				return false
 			}
 			short, sync = short || cpuStarved(r), max(sync, r.LogSync)
 		}
 	}
-	return !short || sync > 0 && leader.Recent.Round >= slowdownFactor*sync
+	return !short || sync > 0 && round >= slowdownFactor*sync
 }
 
 // syncsSlowly reports whether member m has a slow disk, judging by its fsync latency.
@@ -186,16 +187,17 @@ func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 // A CPU shortage makes fsyncs look slow on any disk. So if m is short of CPU, it is compared with the other voters that
 // are about as short of CPU. Its disk counts as slow only if one of them has much faster fsyncs.
 func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
-	if m.Recent == nil || seconds(m.Recent.LogSync) < slowSync {
+	own := Stats(m.Recent)
+	if own == nil || seconds(own.LogSync) < slowSync {
 		return false
 	}
-	return m.Recent.Waits < highCPUWaitRatio || slices.ContainsFunc(members, func(other raftstore.Member) bool {
-		r := other.Recent
+	return own.Waits < highCPUWaitRatio || slices.ContainsFunc(members, func(other raftstore.Member) bool {
+		r := Stats(other.Recent)
 		if !other.Voter || r == nil {
 			return false
 		}
-		syncsMuchFaster := r.LogSync > 0 && m.Recent.LogSync >= slowdownFactor*r.LogSync
-		isAsShortOfCPU := 1-r.Waits <= 2*(1-m.Recent.Waits)
+		syncsMuchFaster := r.LogSync > 0 && own.LogSync >= slowdownFactor*r.LogSync
+		isAsShortOfCPU := 1-r.Waits <= 2*(1-own.Waits)
 		return syncsMuchFaster && isAsShortOfCPU
 	})
 }

@@ -15,35 +15,37 @@ func healthyMembers() []raftstore.Member {
 	var members []raftstore.Member
 	for _, name := range []string{"n1", "n2", "n3"} {
 		m := raftstore.Member{Name: name, Voter: true, Role: raftstore.RoleFollower}
-		m.Recent = &raftstore.Recent{LogSync: 2e-3, Busy: 0.3, Waits: 0.05, Processors: 0.2}
-		m.Recent.Rate, m.Recent.P99 = 1000, 3e-3
+		m.Recent = NewRecent(&loadstats.Recent{LogSync: 2e-3, Busy: 0.3, Waits: 0.05, Processors: 0.2})
+		Stats(m.Recent).Rate, Stats(m.Recent).P99 = 1000, 3e-3
 		members = append(members, m)
 	}
-	members[0].Role, members[0].Recent.Round = raftstore.RoleLeader, 400e-6
+	members[0].Role, Stats(members[0].Recent).Round = raftstore.RoleLeader, 400e-6
 	return members
 }
 
 // TestLikeliestCause checks that an overview lists the most likely cause of trouble first, and lists the affected
 // member first.
 func TestLikeliestCause(t *testing.T) {
-	starve := func(m *raftstore.Member) { m.Recent.Waits, m.Recent.P99, m.Recent.LogSync = 0.9, 50e-3, 25e-3 }
+	starve := func(m *raftstore.Member) {
+		Stats(m.Recent).Waits, Stats(m.Recent).P99, Stats(m.Recent).LogSync = 0.9, 50e-3, 25e-3
+	}
 	for name, c := range map[string]struct {
 		change      func(s *raftstore.Status, m []raftstore.Member)
 		node, cause string
 	}{
 		"all is well": {func(*raftstore.Status, []raftstore.Member) {}, "", ""},
-		"a follower's disk": {func(_ *raftstore.Status, m []raftstore.Member) { m[1].Recent.LogSync = 40e-3 },
+		"a follower's disk": {func(_ *raftstore.Status, m []raftstore.Member) { Stats(m[1].Recent).LogSync = 40e-3 },
 			"n2", "slow disk: an fsync takes 40ms; writes can still commit on n1 and n3"},
 		"a follower's disk that also reports itself slow": {func(_ *raftstore.Status, m []raftstore.Member) {
-			m[1].Recent.LogSync, m[1].DiskSlow = 0.9, "the disk is slow: a write to the log takes 900ms"
+			Stats(m[1].Recent).LogSync, m[1].DiskSlow = 0.9, "the disk is slow: a write to the log takes 900ms"
 		}, "n2", "slow disk: an fsync takes 900ms; writes can still commit on n1 and n3"},
 		"a disk that was slow when last written to": {func(_ *raftstore.Status, m []raftstore.Member) {
-			m[1].Recent.LogSync, m[1].DiskSlow = 0, "the disk is slow: a write to the log takes 900ms"
+			Stats(m[1].Recent).LogSync, m[1].DiskSlow = 0, "the disk is slow: a write to the log takes 900ms"
 		}, "n2", "the disk is slow: a write to the log takes 900ms"},
-		"the leader's disk": {func(_ *raftstore.Status, m []raftstore.Member) { m[0].Recent.LogSync = 90e-3 },
+		"the leader's disk": {func(_ *raftstore.Status, m []raftstore.Member) { Stats(m[0].Recent).LogSync = 90e-3 },
 			"n1", "slow disk: an fsync takes 90ms; this delays writes, because the node is the leader"},
 		"two followers' disks": {func(_ *raftstore.Status, m []raftstore.Member) {
-			m[1].Recent.LogSync, m[2].Recent.LogSync = 30e-3, 30e-3
+			Stats(m[1].Recent).LogSync, Stats(m[2].Recent).LogSync = 30e-3, 30e-3
 		}, "n2", "slow disk: an fsync takes 30ms; this delays writes, because the fast nodes are not a quorum"},
 		"processors": {func(_ *raftstore.Status, m []raftstore.Member) { starve(&m[1]) },
 			"n2", "short of CPU: dc_server waits for a core 90% of the time"},
@@ -56,38 +58,38 @@ func TestLikeliestCause(t *testing.T) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
-			m[2].Recent.LogSync = 0.2
+			Stats(m[2].Recent).LogSync = 0.2
 		}, "n3", "slow disk: an fsync takes 200ms; writes can still commit on n1 and n2"},
 		"CPU on all nodes, and far less on one": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
-			m[0].Recent.Waits, m[0].Recent.LogSync = 0.998, 0.2
+			Stats(m[0].Recent).Waits, Stats(m[0].Recent).LogSync = 0.998, 0.2
 		}, "n1", "short of CPU: dc_server waits for a core 100% of the time"},
 		"CPU on all nodes, and the network": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
-			m[0].Recent.Round = 0.2
+			Stats(m[0].Recent).Round = 0.2
 		}, "n1", "the other voters take 200ms to respond, which delays requests: the network is slow, or their " +
 			"machines are busy"},
 		"busy processors that slow nobody down": {func(_ *raftstore.Status, m []raftstore.Member) {
-			m[1].Recent.Waits, m[1].Recent.Busy = 0.9, 1
+			Stats(m[1].Recent).Waits, Stats(m[1].Recent).Busy = 0.9, 1
 		}, "", ""},
 		"a client that floods a node": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[1])
-			m[1].Recent.Busiest, m[1].Recent.BusiestPart = "10.0.0.7", 0.8
+			Stats(m[1].Recent).Busiest, Stats(m[1].Recent).BusiestPart = "10.0.0.7", 0.8
 		}, "n2", "one client sends 80% of its requests: 10.0.0.7"},
 		"a client that sends much and slows nobody down": {func(_ *raftstore.Status, m []raftstore.Member) {
-			m[1].Recent.Busiest, m[1].Recent.BusiestPart = "10.0.0.7", 0.8
+			Stats(m[1].Recent).Busiest, Stats(m[1].Recent).BusiestPart = "10.0.0.7", 0.8
 		}, "", ""},
-		"the network": {func(_ *raftstore.Status, m []raftstore.Member) { m[0].Recent.Round = 80e-3 },
+		"the network": {func(_ *raftstore.Status, m []raftstore.Member) { Stats(m[0].Recent).Round = 80e-3 },
 			"n1", "the other voters take 80ms to respond, which delays requests: the network is slow, or their " +
 				"machines are busy"},
-		"failures": {func(_ *raftstore.Status, m []raftstore.Member) { m[2].Recent.Failed = 50 },
+		"failures": {func(_ *raftstore.Status, m []raftstore.Member) { Stats(m[2].Recent).Failed = 50 },
 			"n3", "5% of its requests fail"},
 		"a member that is gone, and a slow disk": {func(_ *raftstore.Status, m []raftstore.Member) {
-			m[1].Recent.LogSync = 40e-3
+			Stats(m[1].Recent).LogSync = 40e-3
 			m[2] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
 		}, "n3", "unreachable (a voter): timeout"},
 		"no leader": {func(s *raftstore.Status, m []raftstore.Member) {
@@ -140,8 +142,10 @@ func TestWarnings(t *testing.T) {
 		change  func(*status, *member)
 		warning bool
 	}{
-		"busy CPU":        {func(_ *status, m *member) { m.Recent.Waits, m.Recent.Processors = 0.9, 1 }, true},
-		"slow fsync":      {func(_ *status, m *member) { m.Recent.LogSync = 40e-3 }, true},
+		"busy CPU": {func(_ *status, m *member) {
+			Stats(m.Recent).Waits, Stats(m.Recent).Processors = 0.9, 1
+		}, true},
+		"slow fsync":      {func(_ *status, m *member) { Stats(m.Recent).LogSync = 40e-3 }, true},
 		"slow disk":       {func(_ *status, m *member) { m.DiskSlow = "slow" }, true},
 		"clocks":          {func(s *status, _ *member) { s.Clocks = "n2 is 5s ahead" }, true},
 		"long upgrade":    {func(s *status, _ *member) { s.LevelHeldSince = &past }, true},
@@ -154,7 +158,7 @@ func TestWarnings(t *testing.T) {
 		"undecryptable": {func(_ *status, m *member) { m.SealTrouble, m.Undecryptable = "missing", 1 }, false},
 		"expired":       {func(_ *status, m *member) { m.Certificate, m.Expires = "n2", &past }, false},
 		"full disk":     {func(_ *status, m *member) { m.DiskTrouble = "nearly full" }, false},
-		"failures":      {func(_ *status, m *member) { m.Recent.Failed = 50 }, false},
+		"failures":      {func(_ *status, m *member) { Stats(m.Recent).Failed = 50 }, false},
 		"down":          {func(_ *status, m *member) { m.Role = raftstore.RoleUnreachable }, false},
 		"no vote":       {func(_ *status, m *member) { m.Voter = false }, false},
 		"lag":           {func(_ *status, m *member) { m.Lag = MaxLag + 1 }, false},
@@ -178,9 +182,10 @@ func TestWarnings(t *testing.T) {
 // of writes.
 func TestSlowestRequests(t *testing.T) {
 	members := healthyMembers()
-	members[0].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.1},
+	Stats(members[0].Recent).Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.1},
 		{Request: loadstats.Writes, Took: 0.5}}
-	members[1].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.3}, {Request: "redis eval", Took: 0.2}}
+	Stats(members[1].Recent).Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.3},
+		{Request: "redis eval", Took: 0.2}}
 	want := []loadstats.Slow{{Node: "n2", Request: "redis get", Took: 0.3},
 		{Node: "n2", Request: "redis eval", Took: 0.2}, {Node: "n1", Request: loadstats.Writes, Took: 0.5}}
 	if got := Summarize(raftstore.Status{Node: "n1", Leader: "n1"}, members).Slowest; !slices.Equal(got, want) {
@@ -191,9 +196,9 @@ func TestSlowestRequests(t *testing.T) {
 // TestOverviewOfMemory checks that an in-memory server, which has no cluster, also provides the overview that the web
 // page needs.
 func TestOverviewOfMemory(t *testing.T) {
-	recent := &raftstore.Recent{Memory: 1 << 20}
+	recent := &loadstats.Recent{Memory: 1 << 20}
 	node := Memory{Name: "n1", Sessions: func() int { return 7 }, Started: time.Now(),
-		Recent: func() *raftstore.Recent { return recent }}
+		Recent: func() *loadstats.Recent { return recent }}
 	_, c := serve(t, node, "unix")
 	o, err := c.Overview(t.Context())
 	testutil.OK(t, err)

@@ -18,7 +18,7 @@ func (c Cluster) ClientWarnings(ctx context.Context) (found []loadstats.Problem,
 			return nil, err
 		}
 		if status.Recent != nil {
-			found = append(found, admin.ClientWarnings(status.Recent.Warnings)...)
+			found = append(found, admin.ClientWarnings(admin.Stats(status.Recent).Warnings)...)
 		}
 	}
 	return found, nil
