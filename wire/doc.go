@@ -13,7 +13,7 @@
 //   - [Record], [Condition] and [Part] describe records, conditional writes and transactions. The constants of
 //     [If] say what a Condition requires, and the constants of [Do] say what a Part does.
 //   - [Event], [Filter], [Kinds] and [Position] describe the change feed.
-//   - Constants such as [MaxKey] and [MaxValue] are the limits that every store enforces.
+//   - Constants such as [MaxKey] and [MaxValue] are the size limits.
 //
 // # The protocol
 //

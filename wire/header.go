@@ -23,8 +23,8 @@ type Rules struct {
 // Requests and Responses are the rules of the standard session protocol: Requests for the messages that a server
 // receives, and Responses for the messages that a client receives.
 var (
-	Requests  = Rules{Response: false, Class: ClassUser, Ops: len(opNames[ClassUser]), MaxPayload: MaxPayload}
-	Responses = Rules{Response: true, Class: ClassUser, Ops: len(opNames[ClassUser]), MaxPayload: MaxPayload}
+	Requests  = Rules{Response: false, Class: ClassUser, Ops: int(OpHave) + 1, MaxPayload: MaxPayload}
+	Responses = Rules{Response: true, Class: ClassUser, Ops: int(OpHave) + 1, MaxPayload: MaxPayload}
 )
 
 // Check returns an error if a message with operation op and a payload of the given size in bytes would violate r.
