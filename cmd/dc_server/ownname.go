@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/internal/base/hostcache"
 )
 
 // debianOwnAddress is the loopback address that Debian and Ubuntu assign to the machine's own host name in /etc/hosts.
@@ -31,7 +31,7 @@ func (o *options) avoidLoopback(ctx context.Context, addresses []string, lookup 
 	host, port, _ := net.SplitHostPort(o.Peer)
 	advertised, _, _ := net.SplitHostPort(o.Advertise)
 	i := slices.IndexFunc(addresses, isLoopback)
-	if i < 0 || isLoopback(host) || !wire.SameHost(host, advertised) {
+	if i < 0 || isLoopback(host) || !hostcache.SameHost(host, advertised) {
 		return
 	}
 	others := o.otherHosts()

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -36,7 +37,7 @@ func reaches(server, listen wire.Address) bool {
 		ip, err := netip.ParseAddr(server.Host())
 		return strings.EqualFold(server.Host(), "localhost") || err == nil && ip.IsLoopback()
 	}
-	return wire.SameHost(server.Host(), listen.Host())
+	return hostcache.SameHost(server.Host(), listen.Host())
 }
 
 // samePort reports whether a and b have the same nonzero port and could use the same IP version.

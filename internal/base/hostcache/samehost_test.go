@@ -1,9 +1,9 @@
-package wire_test
+package hostcache_test
 
 import (
 	"testing"
 
-	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/internal/base/hostcache"
 )
 
 func TestSameHost(t *testing.T) {
@@ -18,7 +18,7 @@ func TestSameHost(t *testing.T) {
 		{"10.0.0.1", "10.0.0.2", false},
 		{"localhost", "127.0.0.1", false},
 	} {
-		if got := wire.SameHost(c.a, c.b); got != c.want {
+		if got := hostcache.SameHost(c.a, c.b); got != c.want {
 			t.Errorf("%s and %s: %v", c.a, c.b, got)
 		}
 	}

@@ -1,4 +1,4 @@
-package wire
+package hostcache
 
 import (
 	"net/netip"
