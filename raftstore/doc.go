@@ -17,9 +17,8 @@
 //   - [Store.Ready] says whether the node can serve. [Store.Done] and [Store.Err] say when and why it has stopped.
 //   - [Store.Join] and [Store.Leave] change the membership, and [Store.Stepdown] prepares a shutdown.
 //
-// Most other names implement the commands of dc_admin, or optional interfaces that the servers call. Some serve only
-// this module's own programs, such as [Store.Topology], [Store.SetRecent] and
-// [DirectoriesLost]. They stay compatible, but other programs can ignore them.
+// Most other names report on the node or maintain it, as the commands of dc_admin do. Package
+// [github.com/distcache/distcache/raftstore/offline] has the tools for a stopped node, for key files and for backups.
 //
 // # Starting a cluster
 //
@@ -51,7 +50,7 @@
 // # Operations
 //
 // [Store.Status], [Store.Members] and [Store.Metrics] report on a running node. [Store.Backup] and [Store.Restore] save
-// and load all data. [Recover] restarts a cluster that has permanently lost its quorum.
+// and load all data. offline.Recover restarts a cluster that has permanently lost its quorum.
 //
 // Config.Seal turns on encryption at rest, which this package calls sealing. The cluster's level is the version of the
 // formats that the cluster writes. It rises automatically once all members have been upgraded; see Config.HoldLevel.

@@ -56,7 +56,7 @@ func TestTopology(t *testing.T) {
 	plain, secure := testutil.Address(t, "IP:127.0.0.1:6379"), testutil.Address(t, "TLS:127.0.0.1:6380")
 	n1 := topology.Member{ID: "n1/1", Voter: true, Addresses: topology.Addresses{Plain: plain}}
 	n2 := topology.Member{ID: "n2/2", Up: true, Addresses: topology.Addresses{TLS: secure}}
-	s := &Store{new(storeState)}
+	var s Store
 	_, changed := s.Topology()
 	s.topology.Store(topology.View{Self: n2, Leader: n1.ID, Term: 7, Members: []topology.Member{n1, n2}})
 	select {

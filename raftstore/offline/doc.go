@@ -8,5 +8,6 @@
 //   - [ReadBackup] verifies a backup.
 //   - [CheckDir], [InUse], [NodeName] and [NodeLevel] inspect a data directory, and change nothing.
 //
-// The errors about a data directory, such as [raftstore.ErrInUse], are those of package raftstore.
+// ErrInUse, ErrForeign, ErrLeft and the other errors that these comments name are those of package raftstore, unless
+// this package declares them. "Open" means [raftstore.Open].
 package offline

@@ -26,8 +26,8 @@ type Recovery struct {
 // ErrNoHistory is returned by Recover if the node has no Raft history from which to recover a cluster.
 var ErrNoHistory = recoverer.ErrNoHistory
 
-// Recover restarts a cluster that has permanently lost its quorum, using the data of the stopped node in dir. If do is
-// false, Recover is a dry run and changes nothing.
+// Recover restarts a cluster that has permanently lost its quorum, using the data of the stopped node in dir. If apply
+// is false, Recover is a dry run and changes nothing.
 //
 // All entries in the node's log count as committed. The node gets a new Raft server ID and becomes the only member;
 // other nodes then join it as usual. Members of the old cluster stop with ErrRemoved when they find out. A node that
@@ -46,7 +46,7 @@ var ErrNoHistory = recoverer.ErrNoHistory
 // After a crash during Recover, the directory holds the old node, the recovered node, or a node that must be recovered
 // again. Recover returns ErrInUse, ErrForeign, ErrLeft, ErrNoHistory, ErrRefused if members is invalid, or a file
 // error.
-func Recover(ctx context.Context, dir string, members []raftstore.Node, do bool) (Recovery, error) {
+func Recover(ctx context.Context, dir string, members []raftstore.Node, apply bool) (Recovery, error) {
 	lock, err := datadir.LockForRecovery(dir)
 	if err != nil {
 		return Recovery{}, err
@@ -56,6 +56,6 @@ func Recover(ctx context.Context, dir string, members []raftstore.Node, do bool)
 	for i, m := range members {
 		list[i] = recoverer.Member(m)
 	}
-	found, err := recoverer.Recover(ctx, dir, list, do, nil)
+	found, err := recoverer.Recover(ctx, dir, list, apply, nil)
 	return Recovery(found), err
 }

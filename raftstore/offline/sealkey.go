@@ -19,8 +19,8 @@ func describeRing(r seal.RingInfo) SealRing {
 	return SealRing{ID: r.ID.String(), Fingerprint: r.Fingerprint, Epoch: r.Epoch, Until: r.Until}
 }
 
-// CreateSealKey creates a key file for Config.Seal at path. The file holds one key ring, whose key rotates once per
-// epoch.
+// CreateSealKey creates a key file for raftstore.Config.Seal at path. The file holds one key ring, whose key rotates
+// once per epoch.
 func CreateSealKey(path string, epoch time.Duration) (SealRing, error) {
 	ring, err := seal.Create(path, epoch, time.Now())
 	if err != nil {
@@ -30,7 +30,7 @@ func CreateSealKey(path string, epoch time.Duration) (SealRing, error) {
 }
 
 // AddSealRing adds a key ring to the key file at path. The cluster encrypts with the new ring once all nodes have
-// loaded it; see [Store.ReloadSeal].
+// loaded it; see raftstore.Store.ReloadSeal.
 func AddSealRing(path string, epoch time.Duration) (SealRing, error) {
 	ring, err := seal.Add(path, epoch, time.Now())
 	if err != nil {
