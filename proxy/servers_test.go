@@ -16,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/hostcache"
+	"github.com/distcache/distcache/internal/core/servernames"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
@@ -112,42 +114,8 @@ func TestNoServers(t *testing.T) {
 	})
 }
 
-// TestNames checks that a host name yields one server per IP address, and that the servers keep their order across
-// lookups.
-func TestNames(t *testing.T) {
-	b := new(testutil.Resolver)
-	n := &proxy.Names{Resolver: b}
-	for _, try := range []struct{ addresses, many, want string }{
-		{"IP:many:9", "", "IP:many:9"},
-		{"IP:many:9", "10.0.0.1", "IP:many:9"},
-		{"IP:many:9", "10.0.0.1 fd00::1", "IP:many:9"},
-		// The address 10.0.0.1 appeared in an earlier DNS lookup, so it stays first in the server list.
-		{"IP:many:9", "10.0.0.2 10.0.0.1 fd00::1", "IP:10.0.0.1:9 IP:10.0.0.2:9"},
-		{"IP:many:9", "10.0.0.3 10.0.0.2", "IP:10.0.0.2:9 IP:10.0.0.3:9"},
-		{"IP:many:9", "", "IP:10.0.0.2:9 IP:10.0.0.3:9"}, // a failed lookup keeps the previous addresses
-		{"IPv6:many:9", "10.0.0.3 10.0.0.2 fd00::1 fd00::2", "IPv6:[fd00::1]:9 IPv6:[fd00::2]:9"},
-		{"IP:many:9", "10.0.0.2 fd00::1 fd00::2", "IP:[fd00::1]:9 IP:[fd00::2]:9"},
-		{"UNIX:/s IP:127.0.0.1:9 IP:many:9 IP:10.0.0.3:9", "10.0.0.3 10.0.0.2",
-			"UNIX:/s IP:127.0.0.1:9 IP:10.0.0.3:9 IP:10.0.0.2:9"},
-	} {
-		b.Set("many", strings.Fields(try.many)...)
-		var addresses []wire.Address
-		for _, word := range strings.Fields(try.addresses) {
-			addresses = append(addresses, testutil.Address(t, word))
-		}
-		n.Set(addresses)
-		var got []string
-		for _, s := range n.Servers(t.Context()) {
-			got = append(got, s.Name)
-		}
-		if strings.Join(got, " ") != try.want {
-			t.Errorf("%s with host many at %s: got %q, want %s", try.addresses, try.many, got, try.want)
-		}
-	}
-}
-
-// TestFollow checks that Names.Follow updates the proxy when the servers behind a host name change addresses, first one
-// at a time and then all at once.
+// TestFollow checks that a servernames.List updates the proxy when the servers behind a host name change addresses,
+// first one at a time and then all at once.
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, 0)
@@ -157,15 +125,23 @@ func TestFollow(t *testing.T) {
 		}
 		b := new(testutil.Resolver)
 		b.Set("farm", "10.0.0.0", "10.0.0.1", "10.0.0.2")
-		n := proxy.NewNames([]wire.Address{testutil.Address(t, "IP:farm:9")})
-		n.Resolver = b
-		n.Server = func(a wire.Address) proxy.Server {
-			return farm[netip.MustParseAddr(a.Host()).As4()[3]].server()
+		n := servernames.New([]wire.Address{testutil.Address(t, "IP:farm:9")})
+		n.Hosts = hostcache.New(b, nil)
+		serversAt := func(addresses []wire.Address) (servers []proxy.Server) {
+			for _, a := range addresses {
+				servers = append(servers, farm[netip.MustParseAddr(a.Host()).As4()[3]].server())
+			}
+			return servers
 		}
-		w.open(proxy.Config{Servers: n.Servers(t.Context())})
+		update := func(addresses []wire.Address) {
+			if err := w.SetServers(serversAt(addresses)); err != nil {
+				t.Error(err)
+			}
+		}
+		w.open(proxy.Config{Servers: serversAt(n.Resolve(t.Context()))})
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { n.Follow(ctx, w.Proxy) })
+		wg.Go(func() { n.Follow(ctx, w.Trouble(), update) })
 		defer wg.Wait()
 		defer cancel()
 		if !w.Settle(t.Context()) {
@@ -209,28 +185,16 @@ func TestFollow(t *testing.T) {
 	})
 }
 
-// TestSlowLookup checks that Names uses the result of a lookup that takes longer than Names waits.
-func TestSlowLookup(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		b := new(testutil.Resolver)
-		b.Set("farm", "10.0.0.1", "10.0.0.2")
-		b.Fail(testutil.DNSFault{Delay: 20 * time.Second})
-		n := proxy.NewNames([]wire.Address{testutil.Address(t, "IP:farm:9")})
-		n.Resolver = b
-		for _, want := range []int{1, 2} {
-			if got := n.Servers(t.Context()); len(got) != want {
-				t.Errorf("got %d servers, want %d", len(got), want)
-			}
-			<-time.After(30 * time.Second)
-		}
-	})
-}
-
 // TestDialWithoutDNS checks that a server is dialed at its last known address while DNS fails, and that its certificate
 // must still match the host name.
 func TestDialWithoutDNS(t *testing.T) {
 	dns := new(testutil.Resolver)
-	proxy.UseResolver(t, dns)
+	system := servernames.System
+	servernames.System = hostcache.New(dns, nil)
+	defer func() {
+		servernames.System.Close()
+		servernames.System = system
+	}()
 	server := httptest.NewUnstartedServer(nil) // Its certificate is valid for example.com and for 127.0.0.1.
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
@@ -240,11 +204,11 @@ func TestDialWithoutDNS(t *testing.T) {
 	for host, valid := range map[string]bool{"example.com": true, "other.test": false} {
 		a := testutil.Address(t, fmt.Sprintf("TLS:%s:%d", host, testutil.At(t, server.Listener).Port()))
 		a = a.WithTLS(&wire.TLS{Config: &tls.Config{RootCAs: roots}})
-		names := proxy.NewNames([]wire.Address{a})
+		names := servernames.New([]wire.Address{a})
 		dns.Set(host, "127.0.0.1")
-		names.Servers(t.Context())
+		names.Resolve(t.Context())
 		dns.Set(host)
-		c, err := names.Servers(t.Context())[0].Dial(t.Context())
+		c, err := proxy.At(names.Resolve(t.Context())[0]).Dial(t.Context())
 		if err == nil {
 			c.Close()
 		}
