@@ -73,7 +73,7 @@ func (p *Proxy) mayReturnTo(to, from *upstream, now time.Time) bool {
 // askAboutRecords asks the server whether it refuses this proxy's requests for records. It does not wait for the
 // response, which precedes that of any later request.
 func (l *link) askAboutRecords() {
-	if n, _ := l.conn.StateOps(); n <= 0 {
+	if n, _ := l.remote.StateOps(); n <= 0 {
 		return
 	}
 	_, _ = l.conn.Start(wire.OpHave, []byte(access.RecordsQuery), func(response []byte, err error) {

@@ -39,7 +39,7 @@ func (p *Proxy) bypassIfReplaceable(l *link, pinged time.Time) {
 func (p *Proxy) isReplaceable(l *link, pinged time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	lastContact := l.conn.LastHeard()
+	lastContact := l.remote.LastHeard()
 	if p.home.group == independent || !p.isAtHome(l.u) || lastContact.After(pinged) {
 		return false
 	}

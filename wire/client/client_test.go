@@ -312,8 +312,8 @@ func TestTimeouts(t *testing.T) {
 		start := time.Now()
 		err := c.Have(t.Context(), []byte("id"))
 		wantErrors(t, err, ErrTimeout)
-		if took := time.Since(start); took != DefaultTimeout {
-			t.Errorf("took %v without a deadline, want %v", took, DefaultTimeout)
+		if took := time.Since(start); took != defaultTimeout {
+			t.Errorf("took %v without a deadline, want %v", took, defaultTimeout)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()

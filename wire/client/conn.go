@@ -14,10 +14,10 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Default values for the fields of [ConnConfig].
+// These are the default values of the fields of [ConnConfig].
 const (
-	DefaultMaxInFlight  = 512
-	DefaultWriteTimeout = 5 * time.Second
+	defaultMaxInFlight  = 512
+	defaultWriteTimeout = 5 * time.Second
 )
 
 // A ConnConfig configures a [Conn]. The zero value is suitable for an ordinary client of a distcache server.
@@ -25,11 +25,9 @@ type ConnConfig struct {
 	// Rules specifies which responses are valid, and also limits the operations and payload sizes of outgoing requests.
 	// The zero value means wire.Responses.WithState(), which allows operations on both sessions and records.
 	Rules wire.Rules
-	// MaxInFlight is the maximum number of requests in flight, including requests queued for sending. Zero means
-	// DefaultMaxInFlight.
+	// MaxInFlight is the maximum number of requests in flight, including requests queued for sending. Zero means 512.
 	MaxInFlight int
-	// WriteTimeout is how long a write may make no progress before the connection is closed. Zero means
-	// DefaultWriteTimeout.
+	// WriteTimeout is how long a write may make no progress before the connection is closed. Zero means 5 seconds.
 	WriteTimeout time.Duration
 	// SmallFirst lets small requests overtake queued requests that are larger than 16 KiB. The connection then sends
 	// small and large requests alternately.
@@ -83,8 +81,8 @@ func NewConn(nc net.Conn, cfg ConnConfig) *Conn {
 	c := &Conn{
 		nc:            rawconn.Wrap(nc),
 		rules:         cmp.Or(cfg.Rules, wire.Responses.WithState()),
-		writeTimeout:  cmp.Or(max(cfg.WriteTimeout, 0), DefaultWriteTimeout),
-		slots:         make(chan struct{}, cmp.Or(max(cfg.MaxInFlight, 0), DefaultMaxInFlight)),
+		writeTimeout:  cmp.Or(max(cfg.WriteTimeout, 0), defaultWriteTimeout),
+		slots:         make(chan struct{}, cmp.Or(max(cfg.MaxInFlight, 0), defaultMaxInFlight)),
 		done:          make(chan struct{}),
 		leaving:       make(chan struct{}),
 		farewellAcked: make(chan struct{}),
@@ -192,13 +190,8 @@ func (c *Conn) Abort(err error) { c.fail(err) }
 // Done returns a channel that is closed when the connection is lost or closed.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// AskFarewell subscribes to the server's shutdown notice (see [codec.Farewell]), and returns a channel that is closed
-// when the notice arrives. The server keeps responding briefly after the notice, but new requests should go to another
-// server.
-//
-// The subscription request is sent only once. If the maximum number of requests is in flight, AskFarewell does not send
-// it, and the next call of AskFarewell tries again. All calls return the same channel.
-func (c *Conn) AskFarewell() <-chan struct{} {
+// AskFarewell implements [remote.Link].
+func (c connExtension) AskFarewell() <-chan struct{} {
 	if !c.farewellSent.Load() {
 		select {
 		case c.slots <- struct{}{}:
@@ -232,8 +225,9 @@ func (c *Conn) askFarewell() {
 	}
 }
 
-// Learn asks the server which operations it supports, and waits for the response. Call [Conn.StateOps] afterwards to
-// get the result. The same request also asks the server to announce its shutdown; see [Conn.AskFarewell].
+// Learn asks the server which operations it supports, and waits for the response. The Conn refuses to send unsupported
+// operations. Until it has learned them, it assumes that of the operations on records, the server supports only LOAD,
+// STORE, ERASE and CLEAR.
 //
 // Learn returns nil if the server has responded, even if it is the original C server, which does not list its
 // operations. If the connection is lost before the response, the error matches [ErrNotSent].
@@ -258,16 +252,6 @@ func (c *Conn) Learn(ctx context.Context) error {
 	}
 }
 
-// StateOps returns how many operations on records (Redis and memcached keys) the server supports. The second result is
-// false until the server has reported that number. Call [Conn.Learn] to ask for it.
-//
-// The Conn refuses to send unsupported operations. Until the server has reported the number, the Conn assumes support
-// only for LOAD, STORE, ERASE and CLEAR.
-func (c *Conn) StateOps() (n int, said bool) {
-	n = int(c.stateOps.Load()) - 1
-	return n, n >= 0
-}
-
 // Err returns the reason why the connection was lost, or nil while it is open.
 func (c *Conn) Err() error {
 	c.mu.Lock()
@@ -282,13 +266,6 @@ func (c *Conn) InFlight() int {
 	return len(c.pending)
 }
 
-// LastHeard returns when bytes last arrived from the server, or when the Conn was created if none have arrived.
-func (c *Conn) LastHeard() time.Time { return c.createdAt.Add(time.Duration(c.lastHeard.Load())) }
-
-// Midway reports whether a response has been partly received. A large response delays the responses behind it, so a
-// caller should not mistake such a delay for a server failure.
-func (c *Conn) Midway() bool { return c.midway.Load() }
-
 // Silence returns how long the server has sent nothing while a response was outstanding, or 0 if none is outstanding.
 // Responses to canceled requests count as outstanding. Silence reveals a frozen or unreachable server long before TCP
 // does.
@@ -298,13 +275,13 @@ func (c *Conn) Silence() time.Duration {
 	if c.outstanding == 0 {
 		return 0
 	}
-	return min(time.Since(c.outstandingSince), time.Since(c.LastHeard()))
+	return min(time.Since(c.outstandingSince), time.Since(connExtension{c}.LastHeard()))
 }
 
 func (c *Conn) check(op wire.Op, payload []byte) error {
 	err := c.rules.Check(op, len(payload))
 	if op.Class() == wire.ClassState {
-		n, said := c.StateOps()
+		n, said := connExtension{c}.StateOps()
 		if !said {
 			n = codec.StateOps
 		}

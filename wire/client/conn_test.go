@@ -14,6 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -340,8 +341,8 @@ func TestSilence(t *testing.T) {
 			time.Sleep(time.Second)
 			p.nc.Write(response[i : i+1])
 			synctest.Wait()
-			if s := c.Silence(); s != 0 || time.Since(c.LastHeard()) != 0 || c.Midway() != (i+1 < len(response)) {
-				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(response), c.Midway())
+			if s := c.Silence(); s != 0 || time.Since(remote.LinkOf(c).LastHeard()) != 0 || remote.LinkOf(c).Midway() != (i+1 < len(response)) {
+				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(response), remote.LinkOf(c).Midway())
 			}
 		}
 	})
@@ -388,12 +389,12 @@ func TestCustomClass(t *testing.T) {
 // from the server is harmless.
 func TestFarewellTwice(t *testing.T) {
 	c, p := newConnPair(t, ConnConfig{})
-	leaving := c.AskFarewell()
+	leaving := remote.LinkOf(c).AskFarewell()
 	m := p.request()
 	p.respond(m, "\x01")
 	p.respond(m, "\x02")
 	<-leaving
-	if again := c.AskFarewell(); again != leaving {
+	if again := remote.LinkOf(c).AskFarewell(); again != leaving {
 		t.Error("the second AskFarewell returned a different channel")
 	}
 	p.respond(m, "\x02")

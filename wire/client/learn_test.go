@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -33,7 +34,7 @@ func TestLearnOnBusyConnection(t *testing.T) {
 		_, err := c.Start(wire.OpHave, []byte("id"), func([]byte, error) {})
 		testutil.OK(t, err)
 		first := p.request()
-		c.AskFarewell()
+		remote.LinkOf(c).AskFarewell()
 		learned := make(chan error, 1)
 		go func() { learned <- c.Learn(t.Context()) }()
 		synctest.Wait()
@@ -43,7 +44,7 @@ func TestLearnOnBusyConnection(t *testing.T) {
 		p.respond(first, "\x01")
 		p.respond(p.request(), string([]byte{byte(wire.NotOK), codec.StateOpsWatch}))
 		testutil.OK(t, <-learned)
-		if n, said := c.StateOps(); !said || n != codec.StateOpsWatch {
+		if n, said := remote.LinkOf(c).StateOps(); !said || n != codec.StateOpsWatch {
 			t.Errorf("StateOps: %d, %v", n, said)
 		}
 	})

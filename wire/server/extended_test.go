@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
@@ -60,9 +61,9 @@ func TestServerReportsOperations(t *testing.T) {
 		testutil.OK(t, err)
 		c := wireclient.NewConn(nc, wireclient.ConnConfig{Rules: wire.Responses.WithState()})
 		defer c.Close()
-		c.AskFarewell()
+		remote.LinkOf(c).AskFarewell()
 		testutil.Eventually(t, "the server reports its supported operations", func() bool {
-			n, said := c.StateOps()
+			n, said := remote.LinkOf(c).StateOps()
 			return said && n == want
 		})
 		_, err = c.Do(t.Context(), codec.OpLoad, codec.AppendLoad(nil, []byte("key"), true))
