@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -33,13 +34,13 @@ func newOneShot(addresses []wire.Address, at int) store.Store {
 
 // execute sends r and decodes the response. The data in the result is valid until the next request.
 func (s *oneShot) execute(ctx context.Context, r *store.Request) (result store.Result) {
-	op, payload, err := client.Encode(s.payload[:0], r)
+	op, payload, err := remote.Encode(s.payload[:0], r)
 	if err == nil {
 		s.payload = payload
 		payload, err = s.do(ctx, op, payload)
 	}
 	if err == nil {
-		result, err = client.Decode(op, payload)
+		result, err = remote.Decode(op, payload)
 	}
 	if err != nil {
 		result.Err = err

@@ -7,8 +7,8 @@ import (
 
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/loadgen"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -68,7 +68,7 @@ func (s *stream) request() *store.Request {
 // pickAndEncode chooses the next request and returns its operation and encoded payload.
 func (s *stream) pickAndEncode() (wire.Op, []byte) {
 	s.pick()
-	_, s.payload, _ = client.Encode(s.payload[:0], s.request()) // cannot fail: sizes and timeouts were validated
+	_, s.payload, _ = remote.Encode(s.payload[:0], s.request()) // cannot fail: sizes and timeouts were validated
 	return s.op, s.payload
 }
 
@@ -77,7 +77,7 @@ func (s *stream) pickAndEncode() (wire.Op, []byte) {
 func (s *stream) recordResponse(answer []byte, err error) bool {
 	if err == nil {
 		var r store.Result
-		if r, err = client.Decode(s.op, answer); err == nil {
+		if r, err = remote.Decode(s.op, answer); err == nil {
 			err = s.check(&r)
 		}
 	}

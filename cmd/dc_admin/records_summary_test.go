@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/inspect"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -52,7 +53,7 @@ func testRecordsSummary(t *testing.T, s store.Keyspace) {
 		return wire.Part{Do: wire.DoStore, DB: db, Key: []byte(key),
 			Record: wire.Record{Value: make([]byte, size-len(key)), Timeout: time.Hour}}
 	}
-	parts := []wire.Part{put(0, "a:\x1b[2J", 30), put(0, "counter", 20), put(0, store.OwnPrefix+"x", 900),
+	parts := []wire.Part{put(0, "a:\x1b[2J", 30), put(0, "counter", 20), put(0, internalkey.Prefix+"x", 900),
 		put(1, "shop:cart:1", 300), put(1, "shop:cart:2", 400), put(1, "sess:large", 100)}
 	for i := range inspect.WalkStep + 100 {
 		parts = append(parts, put(1, fmt.Sprint("sess:", i), 10))

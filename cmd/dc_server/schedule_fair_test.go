@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/internal/e2e/daemons"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
@@ -61,7 +62,7 @@ func TestSchedulesFairness(t *testing.T) {
 func connectStores(t *testing.T, servers daemons.Cluster, directly bool) (all []store.Records) {
 	if directly {
 		for _, s := range servers {
-			c, err := client.At(s.Listen)
+			c, err := client.Dial(s.Listen.String())
 			testutil.OK(t, err)
 			t.Cleanup(func() { c.Close() })
 			all = append(all, c)
@@ -217,14 +218,14 @@ func deepPipeline(t *testing.T, ctx context.Context, servers daemons.Cluster, _ 
 	value := strings.Repeat("x", 1000)
 	return repeatConcurrently(ctx, 1<<13, func(i, n int) error {
 		key := fmt.Appendf(nil, "deep %d %d", i, n%4)
-		op, payload, err := client.Encode(nil, &store.Request{Op: store.Put, ID: key, Data: []byte(value),
+		op, payload, err := remote.Encode(nil, &store.Request{Op: store.Put, ID: key, Data: []byte(value),
 			Timeout: time.Hour})
 		testutil.OK(t, err)
 		answer, err := c.Do(ctx, op, payload)
 		if err != nil {
 			return err
 		}
-		if result, err := client.Decode(op, answer); err != nil || result.Err != nil {
+		if result, err := remote.Decode(op, answer); err != nil || result.Err != nil {
 			return errors.Join(err, result.Err)
 		}
 		return nil

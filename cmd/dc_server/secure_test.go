@@ -52,7 +52,7 @@ func clientTLS(t *testing.T, dir, name string) *wire.TLS {
 
 func addAndGet(t *testing.T, at wire.Address) error {
 	t.Helper()
-	c, err := client.At(at)
+	c, err := client.Dial(at.String(), client.WithDialer(at.Dial))
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	var load sync.WaitGroup
 	for i := range 4 {
 		load.Go(func() {
-			c, err := client.At(at)
+			c, err := client.Dial(at.String(), client.WithDialer(at.Dial))
 			if err != nil {
 				t.Error(err)
 				return

@@ -369,36 +369,31 @@ func TestDialErrors(t *testing.T) {
 	wantErrors(t, err, context.DeadlineExceeded)
 }
 
-// TestWithTLS checks that both At and Dial honor WithTLS, and that they fail instead of falling back to plaintext if
-// the address or the dialer does not support TLS.
+// TestWithTLS checks that Dial honors WithTLS, and that it fails instead of falling back to plaintext if the address
+// or the dialer does not support TLS.
 func TestWithTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil)
 	defer web.Close()
 	secure := testutil.Address(t, "TLS:"+web.Listener.Addr().String())
 	longTimeout := WithDialTimeout(testutil.Timeout) // loading the system's certificates may take seconds
 	trusting := web.Client().Transport.(*http.Transport).TLSClientConfig
-	for _, connect := range []func(wire.Address, ...Option) (*Client, error){
-		At,
-		func(a wire.Address, opts ...Option) (*Client, error) { return Dial(a.String(), opts...) },
-	} {
-		c, err := connect(secure, WithTLS(trusting), longTimeout)
-		testutil.OK(t, err)
-		_ = c.Close()
-		var unknown x509.UnknownAuthorityError
-		if _, err = connect(secure, WithTLS(nil), longTimeout); !errors.As(err, &unknown) {
-			t.Errorf("without a configuration: %v", err)
-		}
-		if _, err = connect(secure.WithTLS(new(wire.TLS))); err == nil {
-			t.Error("a TLS address without a configuration was accepted")
-		}
-		plain := testutil.Address(t, "IP:"+web.Listener.Addr().String())
-		if _, err = connect(plain, WithTLS(trusting)); err == nil {
-			t.Error("a connection was made without TLS")
-		}
-		dialer := WithDialer(func(ctx context.Context) (net.Conn, error) { return plain.Dial(ctx) })
-		if _, err = connect(secure, WithTLS(trusting), dialer); err == nil {
-			t.Error("WithTLS was accepted together with WithDialer")
-		}
+	c, err := Dial(secure.String(), WithTLS(trusting), longTimeout)
+	testutil.OK(t, err)
+	_ = c.Close()
+	var unknown x509.UnknownAuthorityError
+	if _, err = Dial(secure.String(), WithTLS(nil), longTimeout); !errors.As(err, &unknown) {
+		t.Errorf("without a configuration: %v", err)
+	}
+	if _, err = Dial(secure.String()); err == nil {
+		t.Error("a TLS address without a configuration was accepted")
+	}
+	plain := testutil.Address(t, "IP:"+web.Listener.Addr().String())
+	if _, err = Dial(plain.String(), WithTLS(trusting)); err == nil {
+		t.Error("a connection was made without TLS")
+	}
+	dialer := WithDialer(func(ctx context.Context) (net.Conn, error) { return plain.Dial(ctx) })
+	if _, err = Dial(secure.String(), WithTLS(trusting), dialer); err == nil {
+		t.Error("WithTLS was accepted together with WithDialer")
 	}
 }
 

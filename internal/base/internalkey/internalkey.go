@@ -15,7 +15,7 @@
 package internalkey
 
 const (
-	// Prefix starts the key of every record that distcache stores for its own use. It is exported as store.OwnPrefix.
+	// Prefix starts the key of every record that distcache stores for its own use.
 	Prefix = "\x00distcache\x00"
 	// Functions is the key of the record that holds the function libraries of the Redis front end.
 	Functions = Prefix + "functions"

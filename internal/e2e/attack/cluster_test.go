@@ -196,7 +196,8 @@ func (f *testCluster) client(t *testing.T, s *daemons.Server) *client.Client {
 	t.Helper()
 	tls := &wire.TLS{Config: loadCert(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
 		Roles: []tlsconf.Role{tlsconf.Node}})}
-	c, err := client.At(s.Listen.WithTLS(tls), client.WithTimeout(testutil.Timeout))
+	c, err := client.Dial(s.Listen.String(), client.WithDialer(s.Listen.WithTLS(tls).Dial),
+		client.WithTimeout(testutil.Timeout))
 	testutil.OK(t, err)
 	return c
 }
@@ -285,7 +286,7 @@ func (w *baseline) verify() {
 	for _, s := range cluster.servers {
 		clients = append(clients, cluster.client(t, s))
 	}
-	proxied, err := client.At(testutil.Address(t, "UNIX:"+cluster.socket))
+	proxied, err := client.Dial("UNIX:" + cluster.socket)
 	testutil.OK(t, err)
 	clients = append(clients, proxied)
 	began := time.Now()
