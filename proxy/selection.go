@@ -35,6 +35,7 @@ const (
 	Foreign              // the server is reachable, but belongs to another cluster and gets no requests
 )
 
+// String returns the state as a word, such as "ready".
 func (s State) String() string {
 	return [...]string{"down", "waiting", "ready", "foreign"}[s]
 }

@@ -27,9 +27,9 @@ type Status struct {
 type ServerStatus struct {
 	Name     string    `json:"name"`
 	State    State     `json:"state"`
-	Since    time.Time `json:"since"` // when the server entered its current state
-	Used     bool      `json:"used"`
-	InFlight int       `json:"in_flight"`
+	Since    time.Time `json:"since"`           // when the server entered its current state
+	Used     bool      `json:"used"`            // whether this is the active server
+	InFlight int       `json:"in_flight"`       // number of requests in flight
 	Error    string    `json:"error,omitempty"` // why the server is down
 	// ClusterID is the cluster ID that the server last reported. It is empty if the server has none.
 	ClusterID string `json:"cluster_id,omitempty"`
