@@ -341,8 +341,9 @@ func TestSilence(t *testing.T) {
 			time.Sleep(time.Second)
 			p.nc.Write(response[i : i+1])
 			synctest.Wait()
-			if s := c.Silence(); s != 0 || time.Since(remote.LinkOf(c).LastHeard()) != 0 || remote.LinkOf(c).Midway() != (i+1 < len(response)) {
-				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(response), remote.LinkOf(c).Midway())
+			link := remote.LinkOf(c)
+			if s := c.Silence(); s != 0 || time.Since(link.LastHeard()) != 0 || link.Midway() != (i+1 < len(response)) {
+				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(response), link.Midway())
 			}
 		}
 	})

@@ -17,6 +17,6 @@ type Registrar interface {
 }
 
 // Identities returns the request IDs of the write to a [Registrar] that has the context ctx, or nil if there are none.
-// A single write has one ID, and a call of a [Sequencer] or [Batcher] has one ID per request. If the store has forgotten
-// the client that the IDs name, the write must do nothing and return [wire.UnknownClient].
+// A single write has one ID, and a call of a [Sequencer] or [Batcher] has one ID per request. If the store has
+// forgotten the client that the IDs name, the write must do nothing and return [wire.UnknownClient].
 func Identities(ctx context.Context) []wire.Identity { return clientsession.RequestIDs(ctx) }

@@ -78,8 +78,8 @@ func (l *List) Set(addresses []wire.Address) {
 	}
 }
 
-// Follow calls update with the result of [List.Resolve] until ctx is done: every 30 seconds, after [List.Set], and after
-// a signal on trouble, which says that a server has failed.
+// Follow calls update with the result of [List.Resolve] until ctx is done: every 30 seconds, after [List.Set], and
+// after a signal on trouble, which says that a server has failed.
 func (l *List) Follow(ctx context.Context, trouble <-chan struct{}, update func([]wire.Address)) {
 	for {
 		last := time.Now()
