@@ -14,5 +14,7 @@
 // The last release's Go programs, and the Go names in its manual, come from the Git history; see programs_test.go and
 // gonames_test.go. If a release's guide has a new function, call it in testdata/programs/guide.
 //
+// testdata/exported lists the names that the public packages export today; see public_test.go.
+//
 // Run "make record COMMIT=…" to add a release.
 package compat
