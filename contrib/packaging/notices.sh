@@ -37,7 +37,7 @@ root=$("$go" env GOROOT)
 echo "$root" | section "Go $("$go" env GOVERSION)" https://go.dev/dl/ "$root"
 
 packages=$("$go" list -deps \
-	-f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}' ./cmd/...)
+	-f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}' ./cmd/dc_...)
 echo "$packages" | cut -d '|' -f 1,2 | sort -u | while IFS='|' read -r module top; do
 	echo "$packages" | grep -F "$module|$top|" | cut -d '|' -f 3 |
 		section "$module" "run \"go mod download -json $module\"" "$top"

@@ -57,7 +57,7 @@ func newDeployment(t *testing.T) *deployment {
 	}
 	newMachine(t) // ends the test if namespaces are unavailable
 	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
-	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/..."))
+	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/dc_..."))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)

@@ -63,7 +63,7 @@ func TestInstallBuildsOnlyWithGo(t *testing.T) {
 		built     bool
 		want      string
 	}{
-		{name: "with Go", goCommand: "echo", built: true, want: "-o bin/ ./cmd/..."},
+		{name: "with Go", goCommand: "echo", built: true, want: "-o bin/ ./cmd/dc_..."},
 		{name: "without Go", goCommand: "missing-go", built: true, want: "without being rebuilt"},
 		{name: "without Go or programs", goCommand: "missing-go", want: `Run "make build" first`},
 	} {

@@ -29,7 +29,7 @@ func TestGuides(t *testing.T) {
 	guides = append(guides, nested...)
 	bin := t.TempDir()
 	ldflags := "-w -X github.com/distcache/distcache/internal/app/config.release=" + version
-	build := exec.Command("go", "build", "-ldflags", ldflags, "-o", bin, testutil.SourcePath("cmd/..."),
+	build := exec.Command("go", "build", "-ldflags", ldflags, "-o", bin, testutil.SourcePath("cmd/dc_..."),
 		testutil.SourcePath("internal/e2e/demo"))
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)

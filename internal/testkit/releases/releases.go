@@ -93,7 +93,7 @@ func Build(ctx context.Context, source, bin, version string, flags ...string) er
 	ldflags := fmt.Sprintf("-w -X %[1]s/internal/app/config.release=%[2]s -X %[1]s/internal/config.release=%[2]s",
 		module, version)
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", bin + "/", "-ldflags", ldflags}, flags...)
-	build := exec.CommandContext(ctx, "go", append(args, "./cmd/...")...)
+	build := exec.CommandContext(ctx, "go", append(args, "./cmd/dc_...")...)
 	// An interrupted build leaves its temporary files behind. In bin, the caller removes them with the programs.
 	build.Env = append(os.Environ(), "GOTMPDIR="+bin)
 	build.Env = append(build.Env, "GOGC=400") // Collecting garbage less often saves a fifth of the compiler's CPU time.
