@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/durability"
-	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/internal/testkit/storetest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/durability"
+	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/storetest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/clusterid"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 )

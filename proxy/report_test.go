@@ -8,7 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/internal/core/symptom"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 )

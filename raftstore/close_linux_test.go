@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 )

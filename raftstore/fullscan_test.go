@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/scanorder"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"

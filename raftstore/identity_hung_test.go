@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/distcache/distcache/internal/base/scanorder"
 	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestMaintenanceTaskIsReported checks that Compact, Join and Leave are refused while another maintenance task is

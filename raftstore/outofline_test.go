@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/recorded"
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/recorded"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/core/topology"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/divergence"
 )
 

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/testkit/storetest"
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/storetest"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/cluster/testhook"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"

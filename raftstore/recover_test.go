@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 	"github.com/distcache/distcache/raftstore/internal/test/statedump"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/internal/testkit/memnet"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/memnet"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 )
 

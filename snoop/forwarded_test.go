@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/forward"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

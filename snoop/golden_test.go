@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

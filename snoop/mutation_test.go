@@ -13,7 +13,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // A gate is an io.Writer whose writes block until the test closes the channel gate.open. Each write first sends a

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/snoop"
 	"github.com/distcache/distcache/wire"
 )

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/framing"
-	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/snoop"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestOneReplacesDeadSocket checks that when several listeners race to replace a stale Unix socket, exactly one

@@ -36,7 +36,7 @@ jobs:
           - {name: endurance, run: make endurance}
           - {name: cross, run: make cross}
           - {name: caddy, run: make caddy}
-          - {name: peers, run: go -C loadtest/peers test -count 1 -timeout 30m ./...}
+          - {name: peers, run: go -C cmd/internal/test/peers test -count 1 -timeout 30m ./...}
     # The runner is neither root nor Debian. The tests need Debian's versions of Redis and other programs, and they
     # create namespaces and mount file systems.
     container:

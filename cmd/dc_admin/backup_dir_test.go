@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/atomicfile"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // expectDir checks the names of all files in dir, including hidden files.

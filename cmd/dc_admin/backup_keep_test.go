@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/offline"
 	"github.com/distcache/distcache/wire"

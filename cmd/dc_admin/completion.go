@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 )
 
 func completionCommand() *command {

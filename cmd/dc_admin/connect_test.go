@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/offline"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/diskfault"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 

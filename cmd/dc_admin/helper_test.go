@@ -9,10 +9,10 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/app/healthz"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/cmd/internal/healthz"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 )
 
 func joinCommand() *command {

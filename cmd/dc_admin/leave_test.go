@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestLeave checks that leave does not ask for confirmation when there is no terminal.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"text/tabwriter"
 
-	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/internal/base/bytesize"
 )
 

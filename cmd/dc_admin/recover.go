@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/offline"
 )

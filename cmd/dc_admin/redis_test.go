@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )

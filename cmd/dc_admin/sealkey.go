@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/raftstore/offline"
 )
 

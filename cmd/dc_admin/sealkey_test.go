@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestSealKey(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 )

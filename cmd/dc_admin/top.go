@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/app/admin/web"
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/cmd/internal/admin/web"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"

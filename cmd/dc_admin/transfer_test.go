@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/raftstore"
 )
 

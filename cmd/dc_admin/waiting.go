@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/cmd/internal/admin"
 )
 
 // These variables control the notices that dc_admin prints when a command stalls. They are variables so that tests can

@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestWritesOutliveTheirServer kills the server that the proxy is using while writes are in flight. It checks that

@@ -4,9 +4,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/app/daemon"
-	"github.com/distcache/distcache/internal/app/frontend"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/cmd/internal/daemon"
+	"github.com/distcache/distcache/cmd/internal/frontend"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 )

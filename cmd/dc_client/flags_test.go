@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestEndsWithInheritedConnection(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/test/fronttest"
 )
 
 // releaseScript is the unlock script from the Redis manual: it deletes a key only if the key holds the given token.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/cmd/internal/daemon"
 )
 
 func main() {

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestHangupReloadsThePassword checks that a password file alone makes SIGHUP reload, instead of stopping, dc_client.

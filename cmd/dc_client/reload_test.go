@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire/store"
 )

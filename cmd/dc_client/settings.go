@@ -3,7 +3,7 @@ package main
 import (
 	"slices"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 )
 
 // runningSettings returns the settings in use: those of the start, with the servers of the latest reload.

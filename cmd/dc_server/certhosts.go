@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"

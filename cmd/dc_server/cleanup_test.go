@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestCleanup checks that an unreachable voter is removed after the -cleanup delay, as long as the remaining voters

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestMoreConnectionsThanFiles checks that a node immediately closes the connections that exceed its open file limit.

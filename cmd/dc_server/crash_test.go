@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/durability"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/durability"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

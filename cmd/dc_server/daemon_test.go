@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 )

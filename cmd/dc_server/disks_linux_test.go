@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // mountNodeDisks mounts a 288 MiB disk for each named server. Call it before the servers are created. It returns nil

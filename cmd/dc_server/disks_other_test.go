@@ -5,7 +5,7 @@ package main
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
 )
 
 func mountNodeDisks(*testing.T, daemons.Config, ...string) []nodeDisk { return nil }

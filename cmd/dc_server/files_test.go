@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestBadFiles checks that a node refuses to start if its files are corrupt or belong to another node, and that the

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestLinksRaftAndBoltModules checks that dc_server links hashicorp/raft, bbolt and raft-boltdb. It inspects the built

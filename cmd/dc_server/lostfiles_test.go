@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/diskfault"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/offline"
 )
 

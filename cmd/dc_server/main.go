@@ -9,7 +9,7 @@ package main
 import (
 	"os"
 
-	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/cmd/internal/daemon"
 )
 
 func main() { os.Exit(daemon.Main(program, run)) }

@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestMemcachedDatabases checks that each -memcached listener serves the database that -memcached-db gives it.

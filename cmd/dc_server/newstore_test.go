@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // runCheck runs dc_server with args and -check, and returns its output and exit status.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 )
 
 // TestRaftLogKindMismatch checks that a node refuses to start if its Raft log is not of the kind given by -raft-log,

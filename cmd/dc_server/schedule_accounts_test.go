@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/lincheck"
+	"github.com/distcache/distcache/internal/test/lincheck"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
 )

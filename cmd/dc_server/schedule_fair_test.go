@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
 	"github.com/distcache/distcache/internal/core/remote"
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/proxy"
 )
 

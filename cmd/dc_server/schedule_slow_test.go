@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // slowFollowers slows down the disks of all followers for up to four seconds, and checks that this does not trigger an

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/e2e/daemons"
-	"github.com/distcache/distcache/internal/testkit/lincheck"
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/lincheck"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/internal/test/workload"
 )
 
 // These environment variables configure TestSchedules. "make soak" sets them.

@@ -7,9 +7,9 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/distcache/distcache/internal/app/admin"
-	"github.com/distcache/distcache/internal/app/healthz"
-	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/cmd/internal/healthz"
+	"github.com/distcache/distcache/cmd/internal/httpd"
 	"github.com/distcache/distcache/raftstore/offline"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestSlowDiskHandsOver checks that a leader whose disk becomes slow, but still works, transfers leadership to a node

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

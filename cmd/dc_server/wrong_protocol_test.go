@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestForeignProtocols checks that a client speaking the wrong protocol for a port is disconnected immediately, and

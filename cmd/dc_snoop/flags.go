@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/cmd/internal/daemon"
 	"github.com/distcache/distcache/snoop"
 	"github.com/distcache/distcache/wire"
 )

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/cmd/internal/daemon"
 )
 
 // main runs dc_snoop. Package daemon ignores SIGPIPE, so traffic is still relayed after the reader of the output (such

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/server"

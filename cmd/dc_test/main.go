@@ -6,7 +6,7 @@ package main
 import (
 	"os"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 )
 
 func main() { os.Exit(config.Main(program, run)) }

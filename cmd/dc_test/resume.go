@@ -12,7 +12,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/tls/resumecheck"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // A flag is a command-line flag as documented by a program's -h output or by its manual page.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // This file converts the subset of mdoc(7) that the manual pages use to Markdown. Any other macro is an error.

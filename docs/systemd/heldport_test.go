@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/internal/test/workload"
 )
 
 // TestHeldRedisPort holds the sockets of dc_client.socket and deploy.md as systemd does. A Redis client that connects

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // A service holds the settings of a systemd unit that control how its program is run and restarted.

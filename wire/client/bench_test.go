@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

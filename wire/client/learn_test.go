@@ -7,7 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/remote"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

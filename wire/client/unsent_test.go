@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestCloseDropsUnsentBytes checks that the kernel does not deliver requests after they have failed.

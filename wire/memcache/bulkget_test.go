@@ -12,8 +12,8 @@ import (
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/serve"
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"

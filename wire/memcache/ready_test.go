@@ -3,7 +3,7 @@ package memcache_test
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"
 )

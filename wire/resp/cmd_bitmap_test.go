@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/wire/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // A wideRemote is a store with latency that accepts wide requests.

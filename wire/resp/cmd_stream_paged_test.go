@@ -12,9 +12,9 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/inspect"
 	"github.com/distcache/distcache/internal/core/serve"
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/storetest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/storetest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )

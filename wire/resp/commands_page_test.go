@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/redisversion"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 var updateCommands = flag.Bool("update-commands", false, "rewrite docs/reference/redis-commands.md")

@@ -3,8 +3,8 @@ package resp_test
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"
 )
 

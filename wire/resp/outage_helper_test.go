@@ -12,9 +12,9 @@ import (
 
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/forward"
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"

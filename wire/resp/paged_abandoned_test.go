@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/inspect"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These tests pin the bytes of the shapes. Package internal/e2e/interop tries them with the real library.
+// These tests pin the bytes of the shapes. Package cmd/internal/test/interop tries them with the real library.
 
 const (
 	okReply, queuedReply = "+OK\r\n", "+QUEUED\r\n"

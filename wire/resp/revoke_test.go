@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/memnet"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/memnet"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/scanorder"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/store"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 const slowScript = "return(redis.call('INCR',KEYS[1]))"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"

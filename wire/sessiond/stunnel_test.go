@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/sessiond"
 )
 

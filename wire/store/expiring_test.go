@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/optional"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestMemoryReclaimsExpired checks that the expiry timer frees expired sessions within a second, even if no request

@@ -8,8 +8,8 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/inspect"
-	"github.com/distcache/distcache/internal/testkit/storetest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/storetest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

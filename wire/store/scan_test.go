@@ -6,7 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/framing"
 	"github.com/distcache/distcache/internal/base/scanorder"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestOwnedBy checks that OwnedBy rejects a Unix socket on which another user listens, unless that user is explicitly

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

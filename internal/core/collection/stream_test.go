@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func openStream(t testing.TB, value []byte) *collection.Stream {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/hub"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func wantSum(t *testing.T, h *hub.Hub, class hub.Class, want map[string]int) {

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/resend"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/codec"
 	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

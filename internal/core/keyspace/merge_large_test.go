@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

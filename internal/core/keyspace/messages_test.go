@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/testkit/storetest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/storetest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/notify"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestScoutingAlongAChain follows a chain of records, each of which names the next. Every scouting run finds the chain

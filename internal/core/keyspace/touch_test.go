@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

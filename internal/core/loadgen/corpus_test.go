@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestCorpus(t *testing.T) {

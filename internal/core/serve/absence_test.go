@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 type fakeMember struct {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestCallers(t *testing.T) {

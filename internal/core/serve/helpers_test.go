@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // testTimeout bounds a test's wait for an event that must happen. No assertion depends on its value.

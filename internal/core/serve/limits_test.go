@@ -17,7 +17,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestInFlightInOrder checks that the server stops reading from a connection that has MaxInFlight requests. Finished

@@ -7,7 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/internal/core/servernames"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // serve runs a TLS server that encrypts session tickets with key, or issues no tickets if key is nil. The optional

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // An impatientConn is a client's connection that gives up instead of waiting for a response.

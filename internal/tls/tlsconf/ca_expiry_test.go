@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // A chainMaker issues certificates that, unlike those of NewCert, may outlive their CA. They all have the same key.

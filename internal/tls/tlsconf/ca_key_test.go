@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestCAKeyInSEC1Form checks that a CA's key may have the form in which Helm and "openssl ecparam" write it.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/textfiletest"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/internal/test/textfiletest"
 )
 
 // TestCopiedFiles checks that PEM files still load after copying and pasting has changed their white space or encoding.

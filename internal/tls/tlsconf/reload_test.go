@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // reissue replaces the certificate in f by an edited copy, signed by the CA in dir.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/keymemory"
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/cluster/testhook"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"

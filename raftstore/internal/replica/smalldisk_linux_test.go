@@ -17,8 +17,8 @@ import (
 
 	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/diskfault"
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 	"github.com/distcache/distcache/wire"

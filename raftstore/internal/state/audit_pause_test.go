@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestSlowBatchCausesNoLongPause checks that a scan continues soon after a batch that has waited for the disk.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestDrainReportsAFailedRecopy checks that drain fails if it cannot recopy what flushes have written during its last

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestMeasuringBeginsNoTransaction checks that the periodic measurements cannot wait for bbolt under Machine.mu.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestOldFileStaysWhenNameIsUncertain checks that if the directory fsync fails after compaction, Compact returns an

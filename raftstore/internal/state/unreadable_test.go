@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )

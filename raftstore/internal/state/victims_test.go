@@ -8,7 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/core/eviction"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"

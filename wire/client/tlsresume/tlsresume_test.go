@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire/client/tlsresume"
 	"github.com/distcache/distcache/wire/store"

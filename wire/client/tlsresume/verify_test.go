@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/client/tlsresume"
 	"github.com/distcache/distcache/wire/store"
 )

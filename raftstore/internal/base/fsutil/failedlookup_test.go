@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/syscallfault"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/syscallfault"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestFailedLookupDoesNotChangeTheOwner(t *testing.T) {

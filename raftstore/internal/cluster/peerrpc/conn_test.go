@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestDissectorNamesEveryOperation counts the names in the Wireshark dissector's list of peer operations.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestCloseWithStuckConnection checks that Service.Close returns even if a peer blocks the TLS shutdown of its

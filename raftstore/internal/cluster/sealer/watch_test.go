@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"

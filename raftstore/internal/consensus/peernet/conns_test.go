@@ -11,7 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestCloseWithoutRaft checks that the peer port can be closed when Raft never started, even while an incoming Raft

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestConnectionsAreNotStuck checks that dialed connections have a TCP user timeout, so that they are closed promptly

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestEmbeddedBackupCanBeCutOut runs the command that the error recommends.

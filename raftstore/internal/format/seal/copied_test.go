@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/textfiletest"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/internal/test/textfiletest"
 )
 
 // TestCopiedKeyFile checks that a key file still parses after the formatting changes that editors, email and Windows

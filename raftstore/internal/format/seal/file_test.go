@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestFileSaysWhichRings checks that Advance picks up key rings that were added to or dropped from the key file,

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestFullDisk checks that Open succeeds when a full disk prevents rewriting the key file, and that Advance removes the

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func ownerOf(t *testing.T, path string) int {

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestFailedGrowthIsNotRepeated fails the fsync with which bbolt extends a file. The caller must learn the errno, and

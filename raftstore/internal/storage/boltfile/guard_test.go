@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestGrowthErrorHasErrno checks that Update returns the system's errno when the file cannot grow, so that callers can

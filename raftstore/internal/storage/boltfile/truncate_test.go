@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestTruncateGradually(t *testing.T) {

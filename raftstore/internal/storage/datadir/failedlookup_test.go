@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/syscallfault"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/syscallfault"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestFailedLookupGivesNoNewIdentityToOldData(t *testing.T) {

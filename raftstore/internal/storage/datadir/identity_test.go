@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestUnknownFieldsArePreserved checks that a field added to node.json by a newer version survives when this version

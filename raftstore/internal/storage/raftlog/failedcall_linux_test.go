@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // openWithEntries opens a log in dir, and stores the entries 1 to 10. failures counts the calls of Options.Fail.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestFailedRewriteIsReported checks that PurgeDeleted fails if it cannot write its copy, and that the log stays in

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestVoteIsAtomic checks that a process that is killed after Raft stores a vote's term, but before it stores the

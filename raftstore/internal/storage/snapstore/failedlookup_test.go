@@ -5,7 +5,7 @@ package snapstore
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/syscallfault"
+	"github.com/distcache/distcache/internal/test/syscallfault"
 )
 
 // A recovery would otherwise take the state file for outdated, and delete the received snapshot.

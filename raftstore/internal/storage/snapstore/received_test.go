@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestFailedOpenAbandonsNothing checks a former leader's replication that opens a snapshot just after the installer has

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/syscallfault"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/syscallfault"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // raft-wal deletes the segments that wal-meta.db does not list.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestSpareSegmentOnFullDisk checks that the log stays writable on a completely full disk as long as old entries are

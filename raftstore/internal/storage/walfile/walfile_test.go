@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )

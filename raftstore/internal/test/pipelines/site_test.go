@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/internal/testkit/testcluster"
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // unusedAddress is the address that a Forger advertises if it impersonates no member.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

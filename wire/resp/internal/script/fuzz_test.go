@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )

@@ -1,0 +1,93 @@
+package accessrules
+
+import (
+	"net"
+	"testing"
+
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/test/testcluster"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/wire/resp"
+)
+
+// gateway is the name of the proxy that the clients with passwords share.
+const gateway = "gateway"
+
+// passwordOf returns the password that the tests give to a name.
+func passwordOf(name string) string { return "the-" + secret + "-password-of-" + name }
+
+// setPasswords makes passwords the only ones of name.
+func (s *site) setPasswords(name string, passwords ...string) {
+	s.t.Helper()
+	s.change(func(p *access.Policy) {
+		_, err := access.SetPasswords(p, name, passwords)
+		testutil.OK(s.t, err)
+	})
+}
+
+// An authServer serves all its listeners like -redis-auth.
+type authServer struct{ *resp.Server }
+
+func (s authServer) Serve(l net.Listener) error { return s.ServeAuth(l) }
+
+// withPassword returns an endpoint of the same host, whose Redis clients prove name with a password.
+func (e *endpoint) withPassword(name string) *endpoint {
+	e.s.t.Helper()
+	e.s.setPasswords(name, passwordOf(name))
+	with, h := *e, *e.host
+	h.redis = authServer{h.redis.(*resp.Server)}
+	with.host, with.password = &h, passwordOf(name)
+	return &with
+}
+
+// passwordAtNode is a route to the given node, or else to a follower if there is one. The listener has the name of an
+// unrestricted client, which must play no part.
+func (s *site) passwordAtNode(name string, nodes ...*testcluster.Node) *endpoint {
+	s.direct("root", s.Leader()) // This starts the servers that execute forwarded commands.
+	if len(nodes) == 0 && len(s.Running()) > 1 {
+		nodes = s.Followers()
+	}
+	return s.direct("root", nodes...).withPassword(name)
+}
+
+// passwordAtProxy is a route through one proxy that all names share, and that may do everything.
+func (s *site) passwordAtProxy(name string, nodes ...*testcluster.Node) *endpoint {
+	if s.gateway == nil {
+		s.direct("root", s.Leader())
+		s.allow(gateway, access.Rule{All: true})
+		s.startsGateway = true
+		s.gateway = s.proxied(gateway, nodes...)
+		s.startsGateway = false
+	}
+	return s.gateway.withPassword(name)
+}
+
+// eachPasswordRoute runs test twice in a bubble: for passwords at a node, and at a shared proxy.
+func eachPasswordRoute(t *testing.T, test func(t *testing.T, via route)) {
+	testutil.RunBubble(t, "password at a node", func(t *testing.T) { test(t, (*site).passwordAtNode) })
+	testutil.RunBubble(t, "password at a proxy", func(t *testing.T) { test(t, (*site).passwordAtProxy) })
+}
+
+// eachRedisRoute runs test for all ways in which a Redis client can get its name.
+func eachRedisRoute(t *testing.T, test func(t *testing.T, via route)) {
+	eachRoute(t, test)
+	eachPasswordRoute(t, test)
+}
+
+// ownsProxy reports whether the endpoint is a proxy with the client's name, which enforces no rules itself.
+func (e *endpoint) ownsProxy() bool { return e.proxy != nil && e.password == "" }
+
+// anonymous opens a Redis connection that has not authenticated.
+func (e *endpoint) anonymous() redisConn {
+	without := *e
+	without.password = ""
+	return without.connect()
+}
+
+// warnings returns the log of the endpoint's proxy, and that of the nodes.
+func (e *endpoint) warnings() string {
+	if e.proxy == nil {
+		return e.s.log.String()
+	}
+	return e.log.String() + e.s.log.String()
+}

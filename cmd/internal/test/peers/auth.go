@@ -1,0 +1,56 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/internal/core/access"
+)
+
+// This file sets up the variant of the flag -auth, whose workers use -redis-auth in place of -redis.
+
+const (
+	workerName     = "worker"
+	workerPassword = "only-for-this-benchmark"
+)
+
+// withListenFlag returns command, with -redis-auth in place of -redis if p has a password.
+func (p protocol) withListenFlag(command []string) []string {
+	for i, word := range command {
+		if word == redisProtocol.flag && p.password != "" {
+			command[i] = "-redis-auth"
+		}
+	}
+	return command
+}
+
+// setPassword restricts the workers to database 0, and lets the proxies check their password.
+func (c *contestant) setPassword(ctx context.Context) error {
+	return c.changeAccess(ctx, []admin.AccessRequest{
+		{Do: "allow", Name: clientName, Rule: access.Rule{All: true}},
+		{Do: "allow", Name: workerName, Rule: access.Rule{Write: access.Grant{Databases: []int{0}}}},
+		{Do: "password", Name: workerName, Passwords: []string{workerPassword}},
+	})
+}
+
+// dial connects to a server, and sends AUTH if p has a password.
+func (p protocol) dial(address string) (net.Conn, error) {
+	conn, err := net.DialTimeout("tcp", address, requestTimeout)
+	if err != nil || p.password == "" {
+		return conn, err
+	}
+	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
+	defer conn.SetDeadline(time.Time{})
+	if _, err = fmt.Fprintf(conn, "AUTH %s\r\n", p.password); err == nil {
+		err = expect(bufio.NewReader(conn), "+OK")
+	}
+	if err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("AUTH: %w", err)
+	}
+	return conn, nil
+}
