@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/loadgen"
+	"github.com/distcache/distcache/internal/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

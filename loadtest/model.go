@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/loadgen"
+	"github.com/distcache/distcache/internal/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
-	"github.com/distcache/distcache/internal/core/remote"
+	"github.com/distcache/distcache/internal/routing/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/internal/core/loadgen"
+	"github.com/distcache/distcache/internal/loadgen"
 	"github.com/distcache/distcache/wire/store"
 )
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/loadgen"
-	"github.com/distcache/distcache/internal/core/remote"
+	"github.com/distcache/distcache/internal/loadgen"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/routing/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/routing/clusterid"
 )
 
 // This file keeps the proxy with one group of servers, its home. home.go defines the groups and the rules.

@@ -3,7 +3,7 @@ package proxy
 import (
 	"time"
 
-	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/routing/clusterid"
 )
 
 // Staying with one cluster

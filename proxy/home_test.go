@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/routing/clusterid"
 )
 
 func TestChooseHome(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/wire"
 )
 

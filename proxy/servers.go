@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/routing/clusterid"
 )
 
 // SetServers replaces the list of servers, which is in order of preference. A server whose name is already in the list

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/hostcache"
-	"github.com/distcache/distcache/internal/core/servernames"
+	"github.com/distcache/distcache/internal/routing/servernames"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/routing/clusterid"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/wire/store"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/witness"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/routing/witness"
 )
 
 // TestDistantProxyHasNoWitness checks that a proxy does not risk a long round trip to save a short quorum check.

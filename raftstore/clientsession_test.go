@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/routing/clientsession"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 

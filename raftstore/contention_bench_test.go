@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/engine/keyspace"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

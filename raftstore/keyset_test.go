@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/scanorder"
-	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/data/scanorder"
+	"github.com/distcache/distcache/internal/engine/keyspace"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

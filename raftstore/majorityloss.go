@@ -1,7 +1,7 @@
 package raftstore
 
 import (
-	"github.com/distcache/distcache/internal/base/quorumloss"
+	"github.com/distcache/distcache/internal/monitoring/quorumloss"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 

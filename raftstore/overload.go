@@ -1,6 +1,6 @@
 package raftstore
 
-import "github.com/distcache/distcache/internal/core/symptom"
+import "github.com/distcache/distcache/internal/monitoring/symptom"
 
 var _ symptom.OverloadCounter = storeExtension{}
 

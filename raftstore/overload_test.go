@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"testing/quick"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
-	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/internal/data/dblimit"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/routing/topology"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/divergence"
 )

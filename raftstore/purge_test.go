@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/internal/test/storetest"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/distcache/distcache/internal/base/extension"
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 )
 
 // Recent holds the load statistics that dc_server measures for "dc_admin top". They are available only as JSON, whose

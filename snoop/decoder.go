@@ -3,9 +3,9 @@ package snoop
 import (
 	"fmt"
 
-	"github.com/distcache/distcache/internal/base/framing"
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/framing"
+	"github.com/distcache/distcache/internal/routing/forward"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/routing/forward"
 	_ "github.com/distcache/distcache/wire/resp" // This import sets forward.Describe.
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/engine/serve"
 )
 
 // flushTimeout is how long Run waits for the remaining output to be written before it returns.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/framing"
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/framing"
 	"github.com/distcache/distcache/wire"
 )
 

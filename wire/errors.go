@@ -1,6 +1,6 @@
 package wire
 
-import "github.com/distcache/distcache/internal/base/framing"
+import "github.com/distcache/distcache/internal/protocol/framing"
 
 // ErrCorrupt matches, with errors.Is, every protocol violation by a peer. After such an error the connection must be
 // closed, because the rest of its byte stream cannot be trusted.

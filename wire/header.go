@@ -3,7 +3,7 @@ package wire
 import (
 	"encoding/binary"
 
-	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/protocol/framing"
 )
 
 // Rules specifies which messages are valid in one direction of a connection. Most programs need only [Requests] or

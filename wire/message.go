@@ -1,6 +1,6 @@
 package wire
 
-import "github.com/distcache/distcache/internal/base/framing"
+import "github.com/distcache/distcache/internal/protocol/framing"
 
 // A Message is a complete request or response, which may span several frames.
 type Message struct {

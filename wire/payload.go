@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/protocol/framing"
 )
 
 // CheckAdd validates the arguments of an ADD request, in the order that the protocol specifies. It returns

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/protocol/framing"
 )
 
 // bufferSize is the size of a Reader's buffer, which holds one full frame or a burst of small frames.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/diskfault"
+	"github.com/distcache/distcache/internal/monitoring/diskfault"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
-	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/config"
-	"github.com/distcache/distcache/internal/base/clusterid"
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/routing/clusterid"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

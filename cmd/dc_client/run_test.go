@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/config"
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/distcache/distcache/cmd/internal/config"
-	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/internal/routing/topology"
 	"github.com/distcache/distcache/wire"
 )
 

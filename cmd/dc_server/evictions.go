@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/tick"
+	"github.com/distcache/distcache/internal/data/dblimit"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
-	"github.com/distcache/distcache/internal/base/diskfault"
+	"github.com/distcache/distcache/internal/monitoring/diskfault"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
-	"github.com/distcache/distcache/internal/core/remote"
+	"github.com/distcache/distcache/internal/routing/remote"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"

@@ -14,9 +14,9 @@ import (
 
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/cmd/internal/config"
-	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/extension"
-	"github.com/distcache/distcache/internal/core/remote"
+	"github.com/distcache/distcache/internal/routing/remote"
 )
 
 // A connExtension has the methods of a Conn that only the proxy calls; see package extension.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/core/serve"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/engine/keyspace"
+	"github.com/distcache/distcache/internal/engine/serve"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

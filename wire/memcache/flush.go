@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
-	"github.com/distcache/distcache/internal/core/access"
-	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/core/serve"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/data/dblimit"
+	"github.com/distcache/distcache/internal/engine/keyspace"
+	"github.com/distcache/distcache/internal/engine/serve"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 )
 
 // flush empties the client's database if the server's settings or the store allow that. It keeps the Redis functions.

@@ -1,6 +1,6 @@
 package memcache
 
-import "github.com/distcache/distcache/internal/core/serve"
+import "github.com/distcache/distcache/internal/engine/serve"
 
 // noteKey counts a request for key, for "dc_admin hot". Call it only while the counter is on.
 func (h *handler) noteKey(key []byte, writes bool) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/internal/routing/topology"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/core/inspect"
-	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/engine/serve"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/storetest"
 	"github.com/distcache/distcache/internal/test/testutil"

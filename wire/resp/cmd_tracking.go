@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/core/hub"
+	"github.com/distcache/distcache/internal/engine/hub"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/redisversion"
+	"github.com/distcache/distcache/internal/protocol/redisversion"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 

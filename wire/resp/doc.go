@@ -21,13 +21,13 @@
 //   - parser.go splits the received bytes into arguments.
 //   - conn.go looks the command up, checks permissions, and queues the command if a MULTI is open.
 //   - commands.go holds the command table.
-//   - dispatch.go hands the command to package internal/core/keyspace, which executes each command, transaction or
+//   - dispatch.go hands the command to package internal/engine/keyspace, which executes each command, transaction or
 //     script atomically. Simple reads and writes of a string in database 0 take a fast path of one store request.
 //   - call.go calls the command's handler. The handlers of the data commands are in package internal/command, which
 //     explains how to add a command. The cmd_*.go files hold the handlers that need the connection or the server.
 //
 // outage.go lets commands wait while the store does not respond.
 //
-// subscriber.go and tracking.go push messages and invalidations to clients, as package internal/core/hub reports
-// events. Package internal/core/serve manages the listeners and connections.
+// subscriber.go and tracking.go push messages and invalidations to clients, as package internal/engine/hub reports
+// events. Package internal/engine/serve manages the listeners and connections.
 package resp

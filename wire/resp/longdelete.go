@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/engine/keyspace"
+	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"

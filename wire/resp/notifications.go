@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/distcache/distcache/internal/core/hub"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/engine/hub"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/glob"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/engine/keyspace"
+	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire"
 )
 

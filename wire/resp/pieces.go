@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/engine/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"

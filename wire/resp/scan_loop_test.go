@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/data/scanorder"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 )
 
 // Log shippers copy the slow log, and a key often contains a cookie. So the slow log masks each part of a key, between

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/framing"
+	"github.com/distcache/distcache/internal/protocol/framing"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

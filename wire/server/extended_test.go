@@ -6,9 +6,9 @@ import (
 	"net"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/framing"
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/remote"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/framing"
+	"github.com/distcache/distcache/internal/routing/remote"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"

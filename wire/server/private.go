@@ -1,9 +1,9 @@
 package server
 
 import (
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/reservation"
-	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/data/reservation"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
+	"github.com/distcache/distcache/internal/protocol/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/witness"
+	"github.com/distcache/distcache/internal/routing/witness"
 	"github.com/distcache/distcache/wire"
 )
 

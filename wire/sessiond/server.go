@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/base/poison"
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/internal/core/access"
-	"github.com/distcache/distcache/internal/core/optional"
+	"github.com/distcache/distcache/internal/engine/optional"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ilist"
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/base/scanorder"
-	"github.com/distcache/distcache/internal/core/eviction"
+	"github.com/distcache/distcache/internal/data/eviction"
+	"github.com/distcache/distcache/internal/data/scanorder"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/storetest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/eviction"
+	"github.com/distcache/distcache/internal/data/dblimit"
+	"github.com/distcache/distcache/internal/data/eviction"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/distcache/distcache/internal/base/extension"
-	"github.com/distcache/distcache/internal/core/inspect"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
 )
 
 // A memoryExtension has the methods of a Memory that only this module's servers and programs call. They are not public,

@@ -4,9 +4,9 @@ import (
 	"context"
 	"math/rand/v2"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/feed"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/data/feed"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/wire"
 )
 

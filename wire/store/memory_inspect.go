@@ -3,9 +3,9 @@ package store
 import (
 	"context"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/hot"
-	"github.com/distcache/distcache/internal/core/inspect"
+	"github.com/distcache/distcache/internal/monitoring/hot"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 

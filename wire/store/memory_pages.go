@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 )
 

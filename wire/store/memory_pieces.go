@@ -3,8 +3,8 @@ package store
 import (
 	"slices"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/stagedcommit"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/stagedcommit"
 	"github.com/distcache/distcache/wire"
 )
 

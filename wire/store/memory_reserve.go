@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/reservation"
-	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/data/reservation"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/inspect"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/internal/test/storetest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

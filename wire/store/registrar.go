@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 
-	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/routing/clientsession"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/framing"
-	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/data/scanorder"
+	"github.com/distcache/distcache/internal/protocol/framing"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

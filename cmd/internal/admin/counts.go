@@ -1,7 +1,7 @@
 package admin
 
 import (
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/base/tick"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 

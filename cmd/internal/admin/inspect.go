@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/keyprefix"
-	"github.com/distcache/distcache/internal/core/hot"
-	"github.com/distcache/distcache/internal/core/inspect"
+	"github.com/distcache/distcache/internal/monitoring/hot"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
+	"github.com/distcache/distcache/internal/monitoring/keyprefix"
 	"github.com/distcache/distcache/wire"
 )
 

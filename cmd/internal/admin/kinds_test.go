@@ -3,8 +3,8 @@ package admin
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 )
 
 func TestWarningsAboutClientsAreInTheTable(t *testing.T) {

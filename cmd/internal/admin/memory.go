@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 

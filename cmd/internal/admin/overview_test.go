@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )

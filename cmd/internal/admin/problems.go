@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
-	"github.com/distcache/distcache/internal/base/diskfault"
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/diskfault"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 )

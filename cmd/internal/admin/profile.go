@@ -10,8 +10,8 @@ import (
 	"runtime/pprof"
 	"time"
 
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/internal/core/access"
 )
 
 // CPUProfileTime is how long a CPU profile runs. It is shorter than the response timeouts of nodes and proxies.

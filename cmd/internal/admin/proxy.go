@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 

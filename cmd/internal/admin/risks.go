@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 )
 
 func TestFailuresAreRemembered(t *testing.T) {

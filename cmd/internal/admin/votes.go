@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/distcache/distcache/internal/base/quorumloss"
+	"github.com/distcache/distcache/internal/monitoring/quorumloss"
 	"github.com/distcache/distcache/raftstore"
 )
 

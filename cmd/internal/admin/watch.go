@@ -12,8 +12,8 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/optional"
+	"github.com/distcache/distcache/internal/engine/optional"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/base/textfile"
-	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 

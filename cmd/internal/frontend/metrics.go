@@ -2,7 +2,7 @@ package frontend
 
 import (
 	"github.com/distcache/distcache/cmd/internal/metrics"
-	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/base/nodename"
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/metrics"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/base/tick"
-	"github.com/distcache/distcache/internal/core/access"
-	"github.com/distcache/distcache/internal/core/optional"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/engine/optional"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 )

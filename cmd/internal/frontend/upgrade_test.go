@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire"

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/cmd/internal/metrics"
 	"github.com/distcache/distcache/cmd/internal/metrics/node"
-	"github.com/distcache/distcache/internal/base/diskfault"
+	"github.com/distcache/distcache/internal/monitoring/diskfault"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/routing/forward"
 	"github.com/distcache/distcache/wire"
 )
 

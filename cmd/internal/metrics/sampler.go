@@ -16,8 +16,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/distcache/distcache/cmd/internal/httpd"
-	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/base/tick"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 )
 
 const (

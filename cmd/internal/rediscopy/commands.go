@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/base/missingcmd"
+	"github.com/distcache/distcache/internal/protocol/missingcmd"
 )
 
 // moduleCommand matches the name of a module's command, such as json.set.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/rdb"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/data/rdb"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/loadgen"
+	"github.com/distcache/distcache/internal/loadgen"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 )
 

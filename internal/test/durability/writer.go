@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/loadgen"
+	"github.com/distcache/distcache/internal/loadgen"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"

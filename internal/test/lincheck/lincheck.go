@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 )
 

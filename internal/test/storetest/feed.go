@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/feed"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/data/feed"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/inspect"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

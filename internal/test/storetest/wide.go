@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
+	"github.com/distcache/distcache/internal/protocol/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/access"
-	"github.com/distcache/distcache/internal/core/optional"
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/engine/optional"
 	"github.com/distcache/distcache/internal/test/memnet"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"

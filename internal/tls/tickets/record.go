@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

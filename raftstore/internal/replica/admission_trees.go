@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"

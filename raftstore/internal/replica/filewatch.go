@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/distcache/distcache/internal/base/diskfault"
+	"github.com/distcache/distcache/internal/monitoring/diskfault"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"

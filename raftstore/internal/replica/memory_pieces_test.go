@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/stagedcommit"
+	"github.com/distcache/distcache/internal/protocol/stagedcommit"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"

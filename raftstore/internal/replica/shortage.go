@@ -3,7 +3,7 @@ package replica
 import (
 	"time"
 
-	"github.com/distcache/distcache/internal/base/keymemory"
+	"github.com/distcache/distcache/internal/data/keymemory"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
 )

@@ -1,6 +1,6 @@
 package state
 
-import "github.com/distcache/distcache/internal/base/clusterid"
+import "github.com/distcache/distcache/internal/routing/clusterid"
 
 // The cluster ID is part of the replicated state from level.ClusterID on. Its invariants are:
 //

@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/distcache/distcache/internal/core/feed"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/data/feed"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"

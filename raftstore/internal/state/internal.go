@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/data/scanorder"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/distcache/distcache/internal/base/framing"
-	"github.com/distcache/distcache/internal/base/scanorder"
-	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/data/scanorder"
+	"github.com/distcache/distcache/internal/protocol/framing"
+	"github.com/distcache/distcache/internal/protocol/virtualkey"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"

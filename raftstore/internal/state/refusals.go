@@ -3,7 +3,7 @@ package state
 import (
 	"fmt"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/data/dblimit"
 )
 
 // This file finds out which limit has refused a write, so that the node can name the limit and the remedy. It runs

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/data/dblimit"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 

@@ -3,7 +3,7 @@ package state
 import (
 	"bytes"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 )
 
 // ScanSizes is like Scan, but calls visit with each client's key, and with its size including any pages. visit runs

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 

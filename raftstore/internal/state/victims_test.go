@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
-	"github.com/distcache/distcache/internal/core/eviction"
+	"github.com/distcache/distcache/internal/data/dblimit"
+	"github.com/distcache/distcache/internal/data/eviction"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"

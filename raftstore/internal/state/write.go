@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 )
 
 // A connFrom is a connection that only knows the address of its client.

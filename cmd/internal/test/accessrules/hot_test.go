@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/hot"
-	"github.com/distcache/distcache/internal/core/inspect"
+	"github.com/distcache/distcache/internal/monitoring/hot"
+	"github.com/distcache/distcache/internal/monitoring/inspect"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/data/dblimit"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/offline"

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/access"
-	"github.com/distcache/distcache/internal/core/optional"
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/engine/optional"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"

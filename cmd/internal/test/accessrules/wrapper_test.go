@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/access"
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/optional"
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/engine/optional"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

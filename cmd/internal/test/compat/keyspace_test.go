@@ -7,7 +7,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/internal/tls/tickets"

@@ -21,7 +21,7 @@ import (
 
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/releases"
 	"github.com/distcache/distcache/internal/test/testutil"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
-	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 )
 
 // ClientWarnings returns the warnings that the running servers have about their clients, and those of their proxies.

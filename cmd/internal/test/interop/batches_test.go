@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 )
 
 // memcachedDB and redisDB are the databases of the libraries in TestFailedBatches. memcached clients always use

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
-	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
-	"github.com/distcache/distcache/internal/base/keymemory"
+	"github.com/distcache/distcache/internal/data/keymemory"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/test/workload"

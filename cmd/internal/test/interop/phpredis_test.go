@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 

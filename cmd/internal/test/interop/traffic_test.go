@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/forward"
-	"github.com/distcache/distcache/internal/core/witness"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/routing/forward"
+	"github.com/distcache/distcache/internal/routing/witness"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"

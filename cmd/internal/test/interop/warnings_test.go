@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
-	"github.com/distcache/distcache/internal/base/loadstats"
-	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/rdb"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/data/rdb"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/wire"
 )

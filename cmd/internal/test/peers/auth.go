@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 )
 
 // This file sets up the variant of the flag -auth, whose workers use -redis-auth in place of -redis.

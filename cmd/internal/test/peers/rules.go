@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/access"
 )
 
 // clientName is the name under which access rules apply to the benchmark's workers. The servers assign it with

@@ -3,7 +3,7 @@ package peerrpc
 import (
 	"context"
 
-	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/routing/forward"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
-	"github.com/distcache/distcache/internal/base/keymemory"
+	"github.com/distcache/distcache/internal/data/keymemory"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"

@@ -1,8 +1,8 @@
 package backup
 
 import (
-	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 )
 
 // A treeID identifies the pages of one large collection, which form a tree: it has the tree's number and the pages'

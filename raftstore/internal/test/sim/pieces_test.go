@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/stagedcommit"
+	"github.com/distcache/distcache/internal/protocol/stagedcommit"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

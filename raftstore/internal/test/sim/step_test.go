@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/lincheck"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

@@ -3,7 +3,7 @@ package command
 import (
 	"time"
 
-	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/data/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"

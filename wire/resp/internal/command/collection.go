@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/glob"
 	"github.com/distcache/distcache/wire/resp/internal/reply"

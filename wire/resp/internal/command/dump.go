@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/core/notify"
-	"github.com/distcache/distcache/internal/core/rdb"
+	"github.com/distcache/distcache/internal/data/rdb"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )

@@ -1,7 +1,7 @@
 package command
 
 import (
-	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/protocol/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/hyperloglog"
 	"github.com/distcache/distcache/wire/resp/internal/reply"

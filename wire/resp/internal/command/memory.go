@@ -2,7 +2,7 @@ package command
 
 import (
 	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/data/collection"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 

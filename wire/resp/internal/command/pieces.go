@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/engine/keyspace"
 )
 
 // This file splits a command that changes more pages of a large collection than one commit can hold into smaller

@@ -1,7 +1,7 @@
 package command
 
 import (
-	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/data/collection"
 	"github.com/distcache/distcache/wire"
 )
 

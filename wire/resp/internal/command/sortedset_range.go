@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/data/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )

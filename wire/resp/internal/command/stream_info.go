@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/data/collection"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 

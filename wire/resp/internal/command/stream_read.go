@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/codec"
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/engine/keyspace"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/data/dblimit"
 )
 
 // A Static is a complete, RESP-encoded reply that can be sent to the client as it is.
