@@ -59,8 +59,7 @@ var (
 func TestQuotedMessagesExist(t *testing.T) {
 	var source templates
 	for _, file := range filesWithSuffix(t, ".go") {
-		if !strings.HasSuffix(file, "_test.go") && !strings.HasPrefix(file, "internal/e2e/") &&
-			!strings.HasPrefix(file, "internal/testkit/") {
+		if !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "internal/test/") {
 			source = append(source, templatesIn(t, read(t, file))...)
 		}
 	}

@@ -15,19 +15,31 @@ import (
 
 const module = "github.com/distcache/distcache/"
 
+// topFolders ranks the top folders. A folder imports only from folders of a lower rank. The one exception is that
+// internal and wire import each other, because wire holds both the basic types and the servers.
+var topFolders = map[string]int{
+	"docs":      4,
+	"cmd":       3,
+	"raftstore": 2,
+	"proxy":     2,
+	"snoop":     2,
+	"loadtest":  2,
+	"wire":      1,
+	"internal":  1,
+}
+
 // layers maps each root directory to its subdirectories, ordered from the highest layer to the lowest. A package may
 // import only from its own layer and lower layers.
 var layers = map[string][]string{
-	"internal/":           {"e2e", "testkit", "app", "core", "tls", "base"},
-	"raftstore/internal/": {"test", "cluster", "replica", "consensus", "state", "storage", "format", "base"},
+	"internal/":           {"loadgen", "engine", "monitoring", "routing", "access", "tls", "data", "protocol", "base"},
+	"raftstore/internal/": {"cluster", "replica", "consensus", "state", "storage", "format", "base"},
 }
 
-// The layers of internal lie both above and below the public packages. sharedLayers are those below, and topLibraries
-// are the public packages that they may not import. They may import the protocol and the store interface in wire.
-var (
-	sharedLayers = []string{"internal/core", "internal/tls", "internal/base"}
-	topLibraries = []string{"raftstore", "proxy", "snoop", "loadtest"}
-)
+// testFolders hold test code, which stands outside the layers.
+var testFolders = []string{"cmd/internal/test", "internal/test", "raftstore/internal/test"}
+
+// basicPackages are the packages of wire that internal may import.
+var basicPackages = []string{"wire", "wire/store", "wire/client"}
 
 // isWithin reports whether dir is one of the directories in roots, or lies below one of them.
 func isWithin(dir string, roots []string) bool {
@@ -49,31 +61,41 @@ func layerOf(dir string) (root string, index int) {
 // violation checks whether the package in the first directory may import the package in the second. It returns the rule
 // that the import breaks, or "" if the import is allowed.
 func violation(from, to string) string {
+	fromTop, _, _ := strings.Cut(from, "/")
+	toTop, _, _ := strings.Cut(to, "/")
 	fromRoot, fromLayer := layerOf(from)
 	toRoot, toLayer := layerOf(to)
-	isProgram := strings.HasPrefix(from, "cmd/")
 	switch {
-	case fromRoot != "" && fromRoot == toRoot:
-		if toLayer < fromLayer {
-			return "a layer imports only lower layers"
-		}
-	case isWithin(from, []string{"raftstore/internal/test"}):
+	case isWithin(from, testFolders):
 		return "" // Test code may import anything.
-	case isWithin(to, []string{"internal/e2e", "internal/testkit", "raftstore/internal/test"}):
+	case isWithin(to, testFolders):
 		return "product code does not import test code"
-	case strings.HasPrefix(to, "internal/app/") && !isProgram:
-		return "libraries do not import the application layer"
-	case isWithin(from, sharedLayers) && isWithin(to, topLibraries):
-		return "the shared layers do not import the libraries that are built on them"
+	case fromTop == "internal" && toTop == "wire":
+		if !slices.Contains(basicPackages, to) {
+			return "internal does not import the servers"
+		}
+	case fromTop == "wire" && toTop == "internal":
+		return ""
+	case fromTop != toTop && topFolders[toTop] >= topFolders[fromTop]:
+		return "a top folder imports only lower folders"
+	case fromRoot != "" && fromRoot == toRoot && toLayer < fromLayer:
+		return "a layer imports only lower layers"
 	}
 	return ""
+}
+
+// hasPlace reports whether the tables above say where the package in dir belongs.
+func hasPlace(dir string) bool {
+	top, _, _ := strings.Cut(dir, "/")
+	_, index := layerOf(dir)
+	return isWithin(dir, testFolders) || topFolders[top] > 0 && index >= 0
 }
 
 // TestImportDirection checks the imports of all files of this module that are not tests, whatever their build tags.
 func TestImportDirection(t *testing.T) {
 	root, checked := testutil.SourcePath(".")+"/", 0
 	// These directories hold other modules, or no source.
-	skipped := []string{".git", "bin", "dist", "contrib", "loadtest/peers"}
+	skipped := []string{".git", "bin", "dist", "contrib"}
 	testutil.OK(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		name := strings.TrimPrefix(path, root)
 		switch {
@@ -85,7 +107,7 @@ func TestImportDirection(t *testing.T) {
 			return nil
 		}
 		dir := filepath.Dir(name)
-		if _, index := layerOf(dir); index < 0 {
+		if !hasPlace(dir) {
 			t.Errorf("%s is in no layer", name)
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
@@ -115,21 +137,22 @@ func TestRules(t *testing.T) {
 		from, to string
 		allowed  bool
 	}{
-		{"internal/core/serve", "internal/base/fair", true},
-		{"internal/base/fair", "internal/core/serve", false},
+		{"internal/engine/serve", "internal/base/fair", true},
+		{"internal/base/fair", "internal/engine/serve", false},
 		{"raftstore/internal/replica", "raftstore/internal/state", true},
 		{"raftstore/internal/state", "raftstore/internal/replica/batch", false},
-		{"cmd/dc_server", "internal/app/daemon", true},
-		{"proxy", "internal/app/daemon", false},
-		{"raftstore/internal/state", "internal/app/config", false},
-		{"cmd/dc_server", "internal/testkit/procs", false},
+		{"cmd/dc_server", "cmd/internal/daemon", true},
+		{"cmd/internal/admin", "raftstore", true},
+		{"proxy", "cmd/internal/daemon", false},
+		{"proxy", "raftstore", false},
+		{"wire/server", "proxy", false},
+		{"wire/server", "internal/engine/serve", true},
+		{"internal/engine/keyspace", "wire/store", true},
+		{"internal/engine/keyspace", "wire/server", false},
+		{"internal/engine/keyspace", "raftstore", false},
+		{"cmd/dc_server", "internal/test/procs", false},
 		{"raftstore", "raftstore/internal/test/statedump", false},
-		{"raftstore/internal/test/rafttest", "internal/testkit/testutil", true},
-		{"internal/app/admin", "raftstore", true},
-		{"internal/core/keyspace", "wire/store", true},
-		{"internal/core/keyspace", "raftstore", false},
-		{"internal/tls/tickets", "proxy", false},
-		{"internal/base/wait", "proxy", false},
+		{"internal/test/testcluster", "raftstore", true},
 	} {
 		if rule := violation(c.from, c.to); (rule == "") != c.allowed {
 			t.Errorf("%s imports %s: got %q, want allowed = %v", c.from, c.to, rule, c.allowed)

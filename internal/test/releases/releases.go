@@ -88,10 +88,11 @@ func Extract(ctx context.Context, root, commit, dir string) error {
 // Build compiles the programs of the source tree into the existing directory bin, whose path must be absolute. The
 // programs report the given version. The flags are passed to "go build".
 func Build(ctx context.Context, source, bin, version string, flags ...string) error {
-	// The variable that holds the version has a different import path in the first two releases. Set both variables;
-	// the linker ignores the one that does not exist.
-	ldflags := fmt.Sprintf("-w -X %[1]s/cmd/internal/config.release=%[2]s -X %[1]s/internal/config.release=%[2]s",
-		module, version)
+	// The import path of the variable that holds the version depends on the release. The linker ignores the others.
+	ldflags := "-w"
+	for _, config := range []string{"cmd/internal/config", "internal/app/config", "internal/config"} {
+		ldflags += fmt.Sprintf(" -X %s/%s.release=%s", module, config, version)
+	}
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", bin + "/", "-ldflags", ldflags}, flags...)
 	build := exec.CommandContext(ctx, "go", append(args, "./cmd/dc_...")...)
 	// An interrupted build leaves its temporary files behind. In bin, the caller removes them with the programs.

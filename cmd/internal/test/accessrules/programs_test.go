@@ -134,8 +134,11 @@ func (n *realNode) answer(name, route string) (int, string) {
 // adminRoutes finds the routes of the admin API in the source.
 func adminRoutes(t *testing.T) (routes []string) {
 	var source []byte
-	for _, dir := range []string{"cmd/dc_server", "internal/app"} {
-		testutil.OK(t, filepath.WalkDir(testutil.SourcePath(dir), func(path string, _ fs.DirEntry, err error) error {
+	for _, dir := range []string{"cmd/dc_server", "cmd/internal"} {
+		testutil.OK(t, filepath.WalkDir(testutil.SourcePath(dir), func(path string, d fs.DirEntry, err error) error {
+			if err == nil && d.IsDir() && d.Name() == "test" {
+				return fs.SkipDir
+			}
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				var text []byte
 				text, err = os.ReadFile(path)

@@ -271,7 +271,7 @@ func (n *nameCollector) addMetrics(tool, socket string) {
 // addRoutes records the HTTP routes that the admin listener at socket serves.
 func (n *nameCollector) addRoutes(source, socket string) {
 	candidates := []string{"GET /healthz", "GET /readyz", "GET /metrics"}
-	adminSource := filepath.Join(source, "internal", "app", "admin")
+	adminSource := filepath.Join(source, "cmd", "internal", "admin")
 	testutil.OK(n.t, filepath.WalkDir(adminSource, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err

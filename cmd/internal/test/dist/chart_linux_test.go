@@ -152,5 +152,5 @@ func TestManifestMatchesChart(t *testing.T) {
 	testutil.OK(t, err)
 	// Helm's versions differ in their blank lines.
 	out = regexp.MustCompile(`(?m)^(# Source: .*)?\n`).ReplaceAllString(out, "")
-	testutil.Golden(t, "../../../../docs/deploy/kubernetes.yaml", manifestHeader+out)
+	testutil.Golden(t, "../../../../../docs/deploy/kubernetes.yaml", manifestHeader+out)
 }

@@ -55,8 +55,8 @@ func scripts(name, store string, command func() []string) func(*testing.T, [2]st
 	}
 }
 
-// goLibrary returns a program that exercises a Go client library by running cmd/internal/test/peers/clients. That command is in
-// a separate module, so that distcache does not depend on these libraries.
+// goLibrary returns a program that exercises a Go client library by running cmd/internal/test/peers/clients. That
+// command is in a separate module, so that distcache does not depend on these libraries.
 func goLibrary(name, store string) program {
 	return program{name: name, needs: []string{goClients()}, store: store,
 		visits: scripts(name, store, func() []string { return []string{goClients(), name} })}

@@ -77,7 +77,8 @@ func runInNamespaces() error {
 	defer os.RemoveAll(dir)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-w", "-o", dir+"/bin/", testutil.SourcePath("cmd/dc_..."))
+	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-w", "-o", dir+"/bin/",
+		testutil.SourcePath("cmd/dc_..."))
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)

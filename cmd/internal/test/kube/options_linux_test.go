@@ -65,7 +65,8 @@ func restoreLiveSite(c *cluster, backedUp *ledger) {
 
 // subchart installs and upgrades a parent chart with --wait and backups. The parent has the chart under two aliases.
 func subchart(c *cluster) {
-	c.run(`cp -R "$SOURCE"/cmd/internal/test/kube/testdata/shop .; mkdir shop/charts; cp -R chart shop/charts/distcache`)
+	c.run(`cp -R "$SOURCE"/cmd/internal/test/kube/testdata/shop .`)
+	c.run(`mkdir shop/charts; cp -R chart shop/charts/distcache`)
 	const upgrade = "helm upgrade --install shop ./shop --wait --timeout 4m "
 	const oldName = "--set logins.fullnameOverride=shop-distcache"
 

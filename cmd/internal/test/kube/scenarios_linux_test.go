@@ -205,7 +205,8 @@ func (c *cluster) clientTLS(dir string) *tls.Config {
 func manifest(c *cluster) {
 	// The old manifest asks for a service account token, which the test's kubelet refuses to mount.
 	testutil.OK(c.t, c.call("PATCH", "serviceaccounts/default", fields{"automountServiceAccountToken": false}, nil))
-	c.run(`mv kubernetes.yaml new.yaml; cp "$SOURCE"/cmd/internal/test/kube/testdata/kubernetes-0.4.0.yaml kubernetes.yaml`)
+	c.run(`mv kubernetes.yaml new.yaml`)
+	c.run(`cp "$SOURCE"/cmd/internal/test/kube/testdata/kubernetes-0.4.0.yaml kubernetes.yaml`)
 	c.follow(c.guide("containers.md", "kubectl apply -f kubernetes.yaml"))
 	c.settle(3)
 	c.run("dc_admin certs new ca client web")
