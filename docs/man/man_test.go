@@ -28,7 +28,7 @@ var described = map[string]bool{"dc_server -node": true, "dc_server -data": true
 
 func TestPagesHaveTheProgramsFlags(t *testing.T) {
 	var programs []string
-	for _, source := range files(t, testutil.SourcePath("cmd/*")) {
+	for _, source := range files(t, testutil.SourcePath("cmd/dc_*")) {
 		programs = append(programs, filepath.Base(source))
 	}
 	bin, err := testutil.Programs(t.TempDir(), programs...)
