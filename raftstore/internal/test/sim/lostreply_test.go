@@ -49,6 +49,8 @@ func (s *sim) loseReplyAfterSnapshot(leader *simNode) {
 	switch {
 	case !hasCaughtUp:
 		s.failUnlessOverloaded("left behind", "%s has not acknowledged entry %d%s", follower.name, goal, s.describe())
+		// Give the follower a way out. Once the delay ends, the leader would resend the old snapshot forever.
+		s.logf("%s has taken a new snapshot: %v", leader.name, l.Raft.Snapshot(1))
 	case f.State.Installs() > installs && firstNow == first && !isDeposed():
 		s.fail("left behind", "%s has needed another snapshot, although the leader had the entries", follower.name)
 	}
