@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Mix holds the relative weight of each operation in a benchmark, indexed by [wire.Op.Index].
+// A Mix holds the relative weight of each operation in a benchmark. Create one with [ParseMix].
 type Mix [codec.ClientOps]int
 
 // maxWeight limits each weight in a Mix, so that the sum of the weights cannot overflow.

@@ -34,7 +34,7 @@ func (m *message) size() int { return len(m.channel) + len(m.data) }
 
 // Publish sends data to the subscribers of channel when the transaction commits. db is 0 for an ordinary channel and
 // ShardDB for a sharded channel. Publish copies its arguments. It fails, without effect, with an error of
-// [wire.Part.CheckWide], ErrNoMessages, ErrTooLarge or [budget.ErrBusy].
+// [codec.CheckWidePart], ErrNoMessages, ErrTooLarge or [budget.ErrBusy].
 func (t *Tx) Publish(db uint8, channel, data []byte) error {
 	b, p := t.b, wire.Part{Do: wire.DoPublish, DB: db, Key: channel, Record: wire.Record{Value: data}}
 	if err := codec.CheckWidePart(&p); err != nil {
