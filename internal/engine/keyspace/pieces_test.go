@@ -90,7 +90,7 @@ func TestLargeTransactionIsLimited(t *testing.T) {
 	s.wantKeys(t, stagedcommit.MaxBytes>>20-1)
 }
 
-// TestStoreThatCannotStage checks that a large transaction still succeeds on a cluster that has a node of 0.17.0.
+// TestStoreThatCannotStage checks that a large transaction still succeeds on a store that cannot stage it.
 func TestStoreThatCannotStage(t *testing.T) {
 	e, s := newInterceptedEngine(t)
 	s.commit = func(ctx context.Context, parts []wire.Part) (uint64, error) {

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
 // This file measures the lead: how far the log time is ahead of the voters' wall clocks. Package state uses the lead to
@@ -17,7 +16,7 @@ const leadTolerance = 50
 // The median seems too early after a slow response, or if one of only two clocks is slow. So the lead rises only as far
 // as every member's clock confirms it.
 func (r *Replica) newLead() (lead uint64, needed bool) {
-	if r.State.Level() < level.ClockLead || !r.Clock.HasMedian() || mutant.IgnoreLead {
+	if !r.Clock.HasMedian() || mutant.IgnoreLead {
 		return 0, false
 	}
 	recorded, overMedian := int64(r.State.Lead()), max(0, -r.Clock.Behind().Milliseconds())

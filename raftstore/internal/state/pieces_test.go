@@ -103,7 +103,7 @@ func TestPieceIsNotApplied(t *testing.T) {
 	}
 }
 
-// TestPiecesNeedTheirLevel checks that a lower level refuses a piece, as version 0.17.0 does.
+// TestPiecesNeedTheirLevel checks that a lower level refuses a piece.
 func TestPiecesNeedTheirLevel(t *testing.T) {
 	m, h := newMachine(t, manualFlush), entry.Header{Stamp: 1, Version: level.StagedCommits - 1}
 	wantStatus(t, m, h, newTestPiece().stage(partOf(wire.DoStore, "login", nil, 0)), wire.OtherVersion)
