@@ -4,7 +4,7 @@ import "slices"
 
 // Opens reports whether p gives unlimited access, for lack of a rule, to a client that another policy restricts or
 // blocks. stored is the other policy's record. An unreadable record restricts every client.
-func Opens(p *Policy, stored []byte) bool {
+func (p *Policy) Opens(stored []byte) bool {
 	if p.DefaultNone {
 		return false
 	}

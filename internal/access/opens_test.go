@@ -30,7 +30,7 @@ func TestOpens(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Opens(own, []byte(test.other)); got != test.want {
+		if got := own.Opens([]byte(test.other)); got != test.want {
 			t.Errorf("Opens(%s, %s) = %v", test.own, test.other, got)
 		}
 	}

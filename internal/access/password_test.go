@@ -31,13 +31,13 @@ func TestSetPasswords(t *testing.T) {
 		{"shop", nil, 1, map[string]int{"blog": 1}},
 		{"blog", nil, 1, nil},
 	} {
-		removed, err := SetPasswords(p, step.name, step.list)
+		removed, err := p.SetPasswords(step.name, step.list)
 		testutil.OK(t, err)
 		stored, err := p.encode()
 		testutil.OK(t, err)
 		p, err = decode(stored)
 		testutil.OK(t, err)
-		if counts := CountPasswords(p); removed != step.removed || !maps.Equal(counts, step.counts) {
+		if counts := p.CountPasswords(); removed != step.removed || !maps.Equal(counts, step.counts) {
 			t.Errorf("%+v: removed %d, and the counts are %v", step, removed, counts)
 		}
 		if shown, _ := json.Marshal(p); string(shown) != "{}" || strings.Contains(string(stored), first) {
@@ -68,12 +68,12 @@ func TestProxyNoticesAnotherClusterWithTheSameVersion(t *testing.T) {
 	defer g.Close()
 	for i, name := range []string{"shop", "blog"} {
 		p := new(Policy)
-		_, err := SetPasswords(p, name, []string{first})
+		_, err := p.SetPasswords(name, []string{first})
 		testutil.OK(t, err)
 		value, err := p.encode()
 		testutil.OK(t, err)
 		cluster.record = wire.Record{Version: 7, Flags: uint32(i), Value: value}
-		if p, err = g.Policy(t.Context()); err != nil || CountPasswords(p)[name] != 1 {
+		if p, err = g.Policy(t.Context()); err != nil || p.CountPasswords()[name] != 1 {
 			t.Errorf("the proxy does not know the password of %s: %v", name, err)
 		}
 	}

@@ -96,5 +96,5 @@ func (h *handler) getNow(o *op) bool {
 func (o *op) reportMissingDatabase() {
 	o.s.refusalLog.WarnOf("database", "memcached command refused, because the custom store has only database 0; "+
 		"implement store.Keyspace", "database", o.db)
-	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.NotYet, Command: o.command.String()}, 1)
+	o.conn.AddSymptom(symptom.Symptom{Cause: symptom.NotYet, Command: o.command.String()}, 1)
 }

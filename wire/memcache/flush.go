@@ -7,7 +7,6 @@ import (
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/data/dblimit"
 	"github.com/distcache/distcache/internal/engine/keyspace"
-	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/internal/monitoring/symptom"
 )
 
@@ -29,6 +28,6 @@ func (o *op) flush(ctx context.Context) error {
 func (o *op) reportRefusedFlush() {
 	remedy := fmt.Sprintf("dc_admin limit %d -allow-flush", o.db)
 	o.s.refusalLog.WarnOf(remedy, "flush_all refused; to allow it, run: "+remedy+dblimit.MemoryFlushRemedy)
-	serve.AddSymptom(o.conn, symptom.Symptom{Cause: symptom.FlushForbidden, Command: cmdFlush.String(), DB: o.db}, 1)
+	o.conn.AddSymptom(symptom.Symptom{Cause: symptom.FlushForbidden, Command: cmdFlush.String(), DB: o.db}, 1)
 	o.s.core.CountRefusal()
 }

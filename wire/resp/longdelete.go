@@ -7,7 +7,6 @@ import (
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/engine/keyspace"
-	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
@@ -122,7 +121,7 @@ func (c *call) executeLongDelete(ctx context.Context) error {
 		}
 		total += deleted
 		done += len(chunk)
-		serve.RestartTimeout(ctx, c.client.conn)
+		c.client.conn.RestartTimeout(ctx)
 	}
 	c.Sum(total)
 	return nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/engine/keyspace"
-	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -143,7 +142,7 @@ func (c *call) shapeFailure(dst []byte, from int, err error) []byte {
 	case c.transaction != nil:
 		return c.php.shapeFailedExec(c.client, dst, from)
 	case c.php.mayBePHP && isScan && isTransient && c.client.hangUpForPHP(dst[from:]):
-		serve.DelayClose(c.client.conn, phpCloseDelay)
+		c.client.conn.DelayClose(phpCloseDelay)
 		return dst[:from] // Not even a header: node-redis 4 would remember it on its next connection.
 	}
 	return dst
@@ -191,13 +190,13 @@ func appendCutArray(dst []byte, failure string, n int) []byte {
 // failure, which the client may not learn. It does nothing and returns false if the client has sent further commands,
 // which php-redis would not.
 func (cc *clientConn) hangUpForPHP(failure []byte) bool {
-	if !serve.IsOnlyRequest(cc.conn) {
+	if !cc.conn.IsOnlyRequest() {
 		return false
 	}
 	code := codeOf(failure)
 	cc.s.refusalLog.WarnOf(code, "closing a Redis connection, because its client may be php-redis, which overlooks "+
 		"an error in reply to EXEC or SCAN", "code", code)
-	serve.HangUpInstead(cc.conn)
+	cc.conn.HangUpInstead()
 	return true
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
-	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -58,7 +57,7 @@ func (s *Server) awaitMasterRole() {
 		t.mu.Lock()
 		for cc := range t.conns {
 			isMaster := isReady && (!isFollower || cc.usesClusterPassword())
-			if isMaster && !serve.IsWaiting(cc.conn) && !s.blockedCalls.has(cc) {
+			if isMaster && !cc.conn.IsWaiting() && !s.blockedCalls.has(cc) {
 				cc.conn.End("")
 				delete(t.conns, cc)
 			}

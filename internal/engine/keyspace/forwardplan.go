@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/virtualkey"
 	"github.com/distcache/distcache/internal/routing/forward"
 	"github.com/distcache/distcache/wire/store"
@@ -75,7 +74,7 @@ func (o *outgoing) accepts(txn *Txn) bool {
 	if len(o.txns) == 0 {
 		return true
 	}
-	return txn.Resend.Enabled() == o.Waits && access.SameIdentity(txn.Client, o.txns[0].Client)
+	return txn.Resend.Enabled() == o.Waits && txn.Client.SameIdentity(o.txns[0].Client)
 }
 
 // include adds txn to o if all of its commands can be forwarded in that request, and reports whether it did.
@@ -89,7 +88,7 @@ func (e *Engine) include(o *outgoing, txn *Txn, withScripts bool) bool {
 	classes := make([]string, 0, 16)
 	firstWrite := "" // the class of the first command that may write
 	for _, c := range commands {
-		if c.Command == nil || c.isAbandoned() || !access.SameIdentity(c.Client, txn.Client) {
+		if c.Command == nil || c.isAbandoned() || !c.Client.SameIdentity(txn.Client) {
 			return false
 		}
 		encoded, class := c.Command.Encode(withScripts)

@@ -112,5 +112,5 @@ func clientsWithRules(t *testing.T, rules map[string]access.Rule) func(name stri
 		return nil
 	})
 	testutil.OK(t, err)
-	return func(name string) *access.Client { return access.Relayed(guard, name, "") }
+	return func(name string) *access.Client { return guard.Relayed(name, "") }
 }

@@ -23,7 +23,7 @@ func (s *Server) Callers(add func(caller string, requests uint64)) {
 }
 
 // DescribeClient names the client of c for an operator, as in "web1 at 10.0.1.1".
-func DescribeClient(c *Conn) string { return describeClient(c.Client().Name(), c.nc) }
+func (c *Conn) DescribeClient() string { return describeClient(c.Client().Name(), c.nc) }
 
 // clientName identifies the client of nc: by IP address for TCP, and by process and user ID for a Unix socket.
 func clientName(nc net.Conn) string {
@@ -37,4 +37,4 @@ func clientName(nc net.Conn) string {
 }
 
 // RequestCount returns the number of requests that c has received. Any goroutine may call it.
-func RequestCount(c *Conn) uint64 { return c.requestCount.Load() }
+func (c *Conn) RequestCount() uint64 { return c.requestCount.Load() }

@@ -22,7 +22,7 @@ func (s hangUpSession) Next(b []byte) (int, error) {
 }
 
 func (s hangUpSession) AppendAnswer(dst []byte) []byte {
-	HangUpInstead(s.conn)
+	s.conn.HangUpInstead()
 	return dst
 }
 

@@ -6,14 +6,14 @@ package serve
 
 // Revoke is like [Conn.End], but the requests that have not started fail without being executed. The requests that have
 // started still get their responses. Revoke never blocks, and may be called from anywhere.
-func Revoke(c *Conn) {
+func (c *Conn) Revoke() {
 	c.revoked.Store(true)
 	c.End("")
 }
 
-// IsRevoked reports whether [Revoke] has been called for c.
-func IsRevoked(c *Conn) bool { return c.revoked.Load() }
+// IsRevoked reports whether [Conn.Revoke] has been called for c.
+func (c *Conn) IsRevoked() bool { return c.revoked.Load() }
 
 // IsEnded reports whether [Conn.End] has been called for c. The connection stays open until its client has read the
 // pending responses.
-func IsEnded(c *Conn) bool { return c.farewell.Load() != nil }
+func (c *Conn) IsEnded() bool { return c.farewell.Load() != nil }

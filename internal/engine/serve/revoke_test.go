@@ -16,7 +16,7 @@ func TestRevoke(t *testing.T) {
 		p.send("do a", "do a", "drain")
 		started := l.next(1)["a"]
 		synctest.Wait()
-		Revoke(started.c)
+		started.c.Revoke()
 		if !started.c.Over() {
 			t.Error("a blocked request could still take data")
 		}

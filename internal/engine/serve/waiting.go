@@ -61,7 +61,7 @@ func later(a, b time.Time) time.Time {
 
 // start marks the request as started. It returns false if the request must fail instead.
 func (call *Call) start() bool {
-	if IsRevoked(call.c) {
+	if call.c.IsRevoked() {
 		return false
 	}
 	if !call.c.waiting.Load() && call.ctx.start(&call.started) {
@@ -104,7 +104,7 @@ func (call *Call) Abandoned() bool { return call.c.waiting.Load() && call.c.mayB
 func (call *Call) KeepWaiting() bool { return call.timeLeft() > 0 }
 
 // IsWaiting reports whether a request of c is waiting for the store, or has waited and is not finished.
-func IsWaiting(c *Conn) bool { return c.waiting.Load() }
+func (c *Conn) IsWaiting() bool { return c.waiting.Load() }
 
 // endWaitIfDone clears c.waiting once no request from the outage is left. The caller holds c.mu.
 func (c *Conn) endWaitIfDone() {
@@ -182,7 +182,7 @@ func (p postponed) run() {
 func (c *Conn) Stopping() <-chan struct{} { return c.s.stopped }
 
 // Closing reports whether the server is shutting down, or [Conn.End] has been called.
-func (c *Conn) Closing() bool { return c.s.stopping.Load() || IsEnded(c) }
+func (c *Conn) Closing() bool { return c.s.stopping.Load() || c.IsEnded() }
 
 // HangUp closes the connection as a server does that stops: the responses that are ready are written, but the requests
 // that are still open get no response, and those that have not started never will. Call it only if none of the open
@@ -197,17 +197,18 @@ func (c *Conn) HangUp() {
 // HangUpInstead closes c in place of the response that is being encoded. The responses to earlier requests are still
 // written. Later requests get no response, and may or may not take effect. Call it only from [Answer.AppendAnswer] or
 // [Request.AppendFailure], and only with Config.Ordered.
-func HangUpInstead(c *Conn) {
+func (c *Conn) HangUpInstead() {
 	c.End("")
 	c.out.encodedLast = true
 }
 
-// DelayClose keeps c open after [HangUpInstead] until d has passed since its latest input. Call it like HangUpInstead.
-func DelayClose(c *Conn, d time.Duration) { c.closeDelay = d }
+// DelayClose keeps c open after [Conn.HangUpInstead] until d has passed since its latest input. Call it like
+// HangUpInstead.
+func (c *Conn) DelayClose(d time.Duration) { c.closeDelay = d }
 
 // IsOnlyRequest reports whether the response that is being encoded is the only one that c owes. Call it like
-// [HangUpInstead].
-func IsOnlyRequest(c *Conn) bool { return c.calls.open == 0 }
+// [Conn.HangUpInstead].
+func (c *Conn) IsOnlyRequest() bool { return c.calls.open == 0 }
 
 // discardOpenRequests cancels the open requests, and discards their responses and all future responses. The caller
 // holds c.mu.

@@ -216,7 +216,7 @@ func TestLeaseStartsAtTheLastAcknowledgment(t *testing.T) {
 		s := startSite(t, options{})
 		testutil.OK(t, s.proxy.Close())
 		time.Sleep(access.Lease)
-		user := access.Relayed(s.leader.AccessGuard(), "user", "")
+		user := s.leader.AccessGuard().Relayed("user", "")
 		s.leader.Isolate()
 
 		time.Sleep(access.Lease / 4)
@@ -236,7 +236,7 @@ func TestLeaseNeedsAQuorum(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, options{nodes: 5})
 		testutil.OK(t, s.proxy.Close())
-		user := access.Relayed(s.leader.AccessGuard(), "user", "")
+		user := s.leader.AccessGuard().Relayed("user", "")
 		for _, n := range s.followers[1:] {
 			n.Isolate()
 		}
