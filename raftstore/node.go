@@ -20,10 +20,10 @@ type node struct {
 // logTimeAhead returns how many milliseconds the log time (the clock by which data expires) is ahead of the voters'
 // wall clocks. Subtract it to convert a log time to a wall-clock time.
 //
-// The result is the lead that the state has recorded, so that a client's deadline converts back exactly. If that lead
-// is more than a second too short, as it is while one clock is still ahead, the result is the measured lead.
+// The result is the skew that the state has recorded, so that a client's deadline converts back exactly. If that skew
+// is more than a second too short, as it is while one clock is still ahead, the result is the measured skew.
 func (n *node) logTimeAhead() int64 {
-	recorded, measured := int64(n.State.Lead()), -n.Clock.Behind().Milliseconds()
+	recorded, measured := int64(n.State.ClockSkew()), -n.Clock.Behind().Milliseconds()
 	if measured > recorded+logtime.MaxSkew.Milliseconds() {
 		return measured
 	}
@@ -31,7 +31,7 @@ func (n *node) logTimeAhead() int64 {
 }
 
 // wallTime returns the time with which clients' deadlines are compared, in Unix milliseconds. It is the log time less
-// its recorded lead, or the median of the voters' clocks if that is later, because the next log entry then catches up.
+// its recorded skew, or the median of the voters' clocks if that is later, because the next log entry then catches up.
 func (n *node) wallTime() int64 {
-	return int64(n.Clock.Read()) + max(n.Clock.Behind().Milliseconds(), -int64(n.State.Lead()))
+	return int64(n.Clock.Read()) + max(n.Clock.Behind().Milliseconds(), -int64(n.State.ClockSkew()))
 }

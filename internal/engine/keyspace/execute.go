@@ -111,7 +111,7 @@ func (txn *Txn) isNearlyOverdue() bool {
 // mayFitAlone reports whether it is worth retrying a batch's transactions one at a time after the batch failed with
 // err. If it returns true, the failed batch had no effect.
 func mayFitAlone(err error) bool {
-	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull) ||
+	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrUnsupported) || errors.Is(err, store.ErrFull) ||
 		errors.Is(err, wire.Denied) || errors.Is(err, forward.ErrReplyRefused)
 }
 

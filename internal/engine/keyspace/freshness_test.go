@@ -160,8 +160,8 @@ func TestUnknownRequestIsNotCached(t *testing.T) {
 	e, s := newHookedEngine(t)
 	txn := &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error { return add(tx, name("k"), 1) }}
 	s.failCommit = func() error { return wire.UnknownRequest }
-	if err := e.Do(t.Context(), txn); err != keyspace.ErrNeedsUpgrade {
-		t.Fatalf("before the upgrade: got %v, want %v", err, keyspace.ErrNeedsUpgrade)
+	if err := e.Do(t.Context(), txn); err != keyspace.ErrUnsupported {
+		t.Fatalf("before the upgrade: got %v, want %v", err, keyspace.ErrUnsupported)
 	}
 	s.failCommit = nil
 	testutil.OK(t, e.Do(t.Context(), txn))

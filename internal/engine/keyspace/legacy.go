@@ -14,13 +14,13 @@ import (
 //
 // The fallback supports three kinds of transaction: reads, one conditional write, and any number of unconditional
 // writes. Multi-key operations are not atomic, so they are refused with Txn.Indivisible. Any other transaction fails
-// with [ErrNeedsUpgrade] and has no effect.
+// with [ErrUnsupported] and has no effect.
 
 func (s *backend) readLegacy(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	records, errs := make([]wire.Record, len(names)), make([]error, len(names))
 	for _, n := range names {
 		if n.DB != 0 {
-			return nil, ErrNeedsUpgrade
+			return nil, ErrUnsupported
 		}
 	}
 	s.each(len(names), func(i int) {
@@ -31,7 +31,7 @@ func (s *backend) readLegacy(ctx context.Context, names []store.Name, how store.
 			return
 		// The record is not a Redis string, and Load supports only strings.
 		case errors.Is(err, wire.OtherType):
-			err = ErrNeedsUpgrade
+			err = ErrUnsupported
 		}
 		r.LeftOut = how&store.Values != 0 && !value
 		records[i], errs[i] = r, err
@@ -51,7 +51,7 @@ func (s *backend) commitLegacy(ctx context.Context, c *commit) error {
 		case !ok && c.parts[i].Do == wire.DoEmpty:
 			continue
 		case !ok:
-			return ErrNeedsUpgrade
+			return ErrUnsupported
 		}
 		requests = append(requests, r)
 		if r.If.If != wire.Always || r.Op == store.Clear {
@@ -61,7 +61,7 @@ func (s *backend) commitLegacy(ctx context.Context, c *commit) error {
 		}
 	}
 	if barriers > 1 {
-		return ErrNeedsUpgrade
+		return ErrUnsupported
 	}
 	for _, r := range requests[:barriers] {
 		if _, err := s.doSingle(ctx, r); err != nil {
@@ -82,7 +82,7 @@ func (s *backend) commitLegacy(ctx context.Context, c *commit) error {
 
 func (s *backend) countLegacy() (all [wire.Databases]store.Count, err error) {
 	if s.Counter == nil {
-		return all, ErrNeedsUpgrade
+		return all, ErrUnsupported
 	}
 	all[0].Records = uint64(s.Counter.Len())
 	if s.Expiring != nil {

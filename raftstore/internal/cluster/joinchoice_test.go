@@ -11,21 +11,21 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// leaderNamed returns the response of a node that leads its own cluster. A node sends no standing to a member.
-func leaderNamed(name string, standing *probe.Standing) (h probed) {
-	h.ID, h.Phase, h.Standing = serverid.New(name, "00000001"), datadir.PhaseMember, standing
+// leaderNamed returns the response of a node that leads its own cluster. A node sends no facts to a member.
+func leaderNamed(name string, facts *probe.JoinFacts) (h probed) {
+	h.ID, h.Phase, h.JoinFacts = serverid.New(name, "00000001"), datadir.PhaseMember, facts
 	h.Leader.ID = h.ID
 	return h
 }
 
 func TestChooseJoinTarget(t *testing.T) {
-	empty := leaderNamed("a", &probe.Standing{})
-	granting := leaderNamed("b", &probe.Standing{HasGrant: true})
-	alsoGranting := leaderNamed("c", &probe.Standing{HasGrant: true})
-	withData := leaderNamed("d", &probe.Standing{HasData: true})
-	oldMember := leaderNamed("e", &probe.Standing{HasCompany: true, HasData: true})
+	empty := leaderNamed("a", &probe.JoinFacts{})
+	granting := leaderNamed("b", &probe.JoinFacts{HasGrant: true})
+	alsoGranting := leaderNamed("c", &probe.JoinFacts{HasGrant: true})
+	withData := leaderNamed("d", &probe.JoinFacts{HasData: true})
+	oldMember := leaderNamed("e", &probe.JoinFacts{HasCompany: true, HasData: true})
 	oldMember.Leader.ID = ""
-	recovered := leaderNamed("f", &probe.Standing{HasData: true})
+	recovered := leaderNamed("f", &probe.JoinFacts{HasData: true})
 	recovered.Replaced = []serverid.ID{oldMember.ID}
 	for name, c := range map[string]struct {
 		other, want probed
@@ -47,12 +47,12 @@ func TestChooseJoinTarget(t *testing.T) {
 	}
 }
 
-// TestNodeWithoutStandingMayHaveData checks that a node which does not report its standing is not taken for empty.
+// TestNodeWithoutStandingMayHaveData checks that a node which does not report its facts is not taken for empty.
 // Otherwise "join -discard" would refuse to join its cluster.
 func TestNodeWithoutStandingMayHaveData(t *testing.T) {
-	for standing, want := range map[*probe.Standing]bool{nil: true, {HasData: true}: true, {}: false} {
-		if got := leaderNamed("a", standing).mayHaveData(); got != want {
-			t.Errorf("%+v: got %t, want %t", standing, got, want)
+	for facts, want := range map[*probe.JoinFacts]bool{nil: true, {HasData: true}: true, {}: false} {
+		if got := leaderNamed("a", facts).mayHaveData(); got != want {
+			t.Errorf("%+v: got %t, want %t", facts, got, want)
 		}
 	}
 }

@@ -28,16 +28,16 @@ func exceeds(used, goal, maxStep int64) bool { return goal != 0 && used > goal+m
 type planner func() (_ state.Shortage, isShort bool)
 
 // memoryGoal returns the footprint to which eviction reduces the store, or 0.
-func (k *roomKeeper) memoryGoal() int64 {
+func (k *memoryAdmission) memoryGoal() int64 {
 	return keymemory.Share(k.capacity().Bytes, keymemory.TightPercent)
 }
 
-func (k *roomKeeper) isShortOfMemory() bool {
+func (k *memoryAdmission) isShortOfMemory() bool {
 	goal := k.memoryGoal()
 	return goal != 0 && exceeds(k.r.State.Footprint(), goal, maxMemoryStep)
 }
 
-func (k *roomKeeper) memoryShortage() (_ state.Shortage, isShort bool) {
+func (k *memoryAdmission) memoryShortage() (_ state.Shortage, isShort bool) {
 	if !k.isShortOfMemory() {
 		return state.Shortage{}, false
 	}
@@ -45,12 +45,12 @@ func (k *roomKeeper) memoryShortage() (_ state.Shortage, isShort bool) {
 }
 
 // isShortOfDisk is false under a limit of the operator's, because every entry then has the disk limit.
-func (k *roomKeeper) isShortOfDisk() bool {
+func (k *memoryAdmission) isShortOfDisk() bool {
 	goal := k.r.diskLimit.Load()
 	return goal != 0 && !k.r.settings.hasLimit() && exceeds(int64(k.r.State.Bytes()), goal, maxDiskStep)
 }
 
-func (k *roomKeeper) diskShortage() (_ state.Shortage, isShort bool) {
+func (k *memoryAdmission) diskShortage() (_ state.Shortage, isShort bool) {
 	goal := k.r.diskLimit.Load()
 	if goal == 0 || !k.isShortOfDisk() {
 		return state.Shortage{}, false
@@ -60,7 +60,7 @@ func (k *roomKeeper) diskShortage() (_ state.Shortage, isShort bool) {
 
 // relieveShortages lets the batcher evict even if no client writes.
 func (w diskWatch) relieveShortages() {
-	if w.Leads() && (w.room.isShortOfMemory() || w.room.isShortOfDisk()) {
+	if w.Leads() && (w.memory.isShortOfMemory() || w.memory.isShortOfDisk()) {
 		w.Batcher.MakeRoom()
 	}
 }

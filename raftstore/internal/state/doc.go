@@ -26,7 +26,7 @@
 // time in milliseconds and the sequence number, 8 big-endian bytes each; value.go describes its values. The "meta"
 // bucket holds the format, the applied index and term, the log time, the last sequence number, the client sessions and
 // their clock (clientsession.go), the generations in use (space.go), the version of each database's key set
-// (keyset.go), the running hash (hash.go), the starts of recent terms (terms.go), the lead of the log time (lead.go)
+// (keyset.go), the running hash (hash.go), the starts of recent terms (terms.go), the clock skew (skew.go)
 // and the tombstones (tombstones.go). Every value except the format has a checksum.
 //
 // These keys of the meta bucket exist only from a certain level on: "key sets", "running hash", "terms" and the

@@ -30,7 +30,7 @@ func TestLatencyEWMA(t *testing.T) {
 // newIdleBatcher returns a Batcher that queues operations but never proposes an entry.
 func newIdleBatcher(limit int) *Batcher {
 	l := lane{limit: limit, maxBytes: maxWaitingBytes / 2}
-	return &Batcher{opts: Options{Room: unlimitedRoom{}}, small: l, large: l, largeInFlight: true,
+	return &Batcher{opts: Options{Memory: unlimitedMemory{}}, small: l, large: l, largeInFlight: true,
 		kick: make(chan struct{}, 1)}
 }
 

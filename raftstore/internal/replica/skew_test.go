@@ -14,17 +14,17 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-func leadOf(n *testcluster.Node) time.Duration {
-	return time.Duration(testhook.Of(n.Store).Replica.State.Lead()) * time.Millisecond
+func skewOf(n *testcluster.Node) time.Duration {
+	return time.Duration(testhook.Of(n.Store).Replica.State.ClockSkew()) * time.Millisecond
 }
 
-// waitForLead waits until all running nodes have recorded about the lead want.
-func waitForLead(t *testing.T, c *testcluster.Cluster, want time.Duration) {
+// waitForSkew waits until all running nodes have recorded about the skew want.
+func waitForSkew(t *testing.T, c *testcluster.Cluster, want time.Duration) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
 		for _, n := range c.Running() {
-			if got := leadOf(n); (got - want).Abs() > 100*time.Millisecond {
-				return fmt.Errorf("%s has the lead %v, want %v", n.Config.Name, got, want)
+			if got := skewOf(n); (got - want).Abs() > 100*time.Millisecond {
+				return fmt.Errorf("%s has the skew %v, want %v", n.Config.Name, got, want)
 			}
 		}
 		return nil
@@ -76,7 +76,7 @@ func TestDeadlinesAfterClocksWereAhead(t *testing.T) {
 		testutil.RunBubble(t, step.String(), func(t *testing.T) {
 			c, clocks := startWithClocks(t)
 			stepAndCorrect(t, c, clocks, step)
-			waitForLead(t, c, step)
+			waitForSkew(t, c, step)
 			for _, n := range c.Running() {
 				wantDeadline(t, c, "lock", storeUntil(t, n, "lock", 3*time.Second))
 			}
@@ -98,23 +98,23 @@ func TestDeadlinesAfterClocksWereAhead(t *testing.T) {
 	}
 }
 
-// TestLeadShrinks checks that the lead follows the wall clocks when they catch up with the log time.
-func TestLeadShrinks(t *testing.T) {
+// TestSkewShrinks checks that the skew follows the wall clocks when they catch up with the log time.
+func TestSkewShrinks(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c, clocks := startWithClocks(t)
 		stepAndCorrect(t, c, clocks, time.Hour)
-		waitForLead(t, c, time.Hour)
+		waitForSkew(t, c, time.Hour)
 		for _, ahead := range []time.Duration{20 * time.Minute, 2 * time.Hour} {
 			for _, clock := range clocks {
 				clock.Set(ahead)
 			}
-			waitForLead(t, c, max(0, time.Hour-ahead))
+			waitForSkew(t, c, max(0, time.Hour-ahead))
 		}
 	})
 }
 
-// TestOneSlowClockCausesNoLead checks that deadlines do not move while the median is the slower of only two clocks.
-func TestOneSlowClockCausesNoLead(t *testing.T) {
+// TestOneSlowClockCausesNoSkew checks that deadlines do not move while the median is the slower of only two clocks.
+func TestOneSlowClockCausesNoSkew(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c, clocks := startWithClocks(t)
 		leader := c.Leader()
