@@ -37,6 +37,7 @@ var All = []Release{
 	{"0.15.0", "7069f3c2"},
 	{"0.16.0", "4a835102"},
 	{"0.17.0", "f4fdb11b"},
+	{"0.18.0", "e4fa4ae2"},
 }
 
 // First returns the oldest release.

@@ -64,7 +64,8 @@ func setClocks(t *testing.T, source string) {
 	for file, change := range map[string][2]string{
 		"config.go": {"c.wallClock = time.Now\n",
 			"c.wallClock = func() time.Time { return time.Now().Add(%d * time.Second) }\n"},
-		"seal.go": {"epoch, time.Now())\n", "epoch, time.Now().Add(%d*time.Second))\n"},
+		"offline/sealkey.go": {"epoch, time.Now())\n",
+			"epoch, time.Now().Add(%d*time.Second))\n"},
 	} {
 		path := filepath.Join(source, "raftstore", file)
 		b, err := os.ReadFile(path)
