@@ -92,3 +92,9 @@ func expect(t *testing.T, what, got, want string) {
 }
 
 const noPerm = "-NOPERM"
+
+const (
+	secret      = "hush"
+	noAuth      = "-NOAUTH"
+	newPassword = "a-new-" + secret + "-password-0123456789"
+)
