@@ -21,7 +21,8 @@
 // large enough to store their freelists. SCENARIOS=wal:snapshot,seal selects a part. MOMENTS sets the number of power
 // cuts per activity, by default 20.
 //
-// "make disk-requests" uses the same guest to count the read requests of a node with little memory.
+// "make disk-requests" uses the same guest to count the read requests of a node with little memory. "make test"
+// passes the flags of both tests' nodes to "dc_server -check".
 //
 // The tests need neither root nor hardware virtualization. They need Debian's packages qemu-system-x86, busybox,
 // e2fsprogs and linux-image-cloud-amd64. The kernel's package may be unpacked with "dpkg -x" instead of installed;

@@ -45,6 +45,13 @@ type span struct {
 	begin, end int64
 }
 
+// freeMembers returns a -cluster list that gives each of the nodes a free loopback address.
+func freeMembers(t *testing.T) string {
+	peers, err := procs.FreeAddresses(len(nodes))
+	testutil.OK(t, err)
+	return fmt.Sprintf("n1=%s,n2=%s,n3=%s", peers[0], peers[1], peers[2])
+}
+
 // flags returns a node's flags, in the guest or on the host, other than its name and its data directory. dir is the
 // directory with the files of all nodes.
 func (r *recording) flags(dir, node, redis string) []string {
@@ -58,6 +65,14 @@ func (r *recording) flags(dir, node, redis string) []string {
 		flags = append(flags, "-memory-limit", "64MiB")
 	}
 	return flags
+}
+
+// guestFlags returns all flags of a node in the guest. dir is the directory with the files of all nodes.
+func (r *recording) guestFlags(dir, node string) []string {
+	// QEMU forwards the host's connections to the guest's network interface, so the Redis port cannot be on the
+	// loopback. No other machine can reach the guest.
+	own := []string{"-node", node, "-data", filepath.Join(dir, node), "-heartbeat", "3s", "-insecure-clients"}
+	return append(own, r.flags(dir, node, fmt.Sprint(guestRedisPort+slices.Index(nodes, node)))...)
 }
 
 // read returns the values that the server at the Redis address has for all keys of the ledger.
@@ -89,10 +104,8 @@ type recorder struct {
 // record runs the activities of s in a new guest.
 func record(t *testing.T, sys system, s scenario, random *rand.Rand) *recording {
 	dir := t.TempDir()
-	peers, err := procs.FreeAddresses(len(nodes))
-	testutil.OK(t, err)
-	rec := &recording{scenario: s, members: fmt.Sprintf("n1=%s,n2=%s,n3=%s", peers[0], peers[1], peers[2]),
-		writeLog: filepath.Join(dir, "writes"), empty: filepath.Join(dir, "empty")}
+	rec := &recording{scenario: s, members: freeMembers(t), writeLog: filepath.Join(dir, "writes"),
+		empty: filepath.Join(dir, "empty")}
 	rec.ledger = ledger.New(func() int64 {
 		info, err := os.Stat(rec.writeLog)
 		if err != nil {
@@ -173,9 +186,8 @@ var activities = map[string]func(*recorder){
 // start starts the named nodes, and waits until they serve clients.
 func (r *recorder) start(names ...string) {
 	for _, node := range names {
-		flags := r.flags("/data", node, fmt.Sprint(guestRedisPort+slices.Index(nodes, node)))
-		r.sh("n=%s; dc_server -node $n -data /data/$n -heartbeat 3s %s >>/tmp/$n.log 2>&1 & echo $! >/tmp/$n.pid",
-			node, strings.Join(flags, " "))
+		flags := strings.Join(r.guestFlags("/data", node), " ")
+		r.sh("n=%s; dc_server %s >>/tmp/$n.log 2>&1 & echo $! >/tmp/$n.pid", node, flags)
 	}
 	for _, node := range names {
 		r.poll(node+" to become ready", func() bool {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,6 +25,9 @@ const (
 	minKeysPerRequest = 8
 )
 
+// trimSoon holds the flags that make a node trim its Raft log within seconds.
+var trimSoon = []string{"-raft-log-age", "3s"}
+
 // TestDiskRequests counts the read requests of a node with DISTCACHE_REQUESTS logins, and memory only for their keys.
 func TestDiskRequests(t *testing.T) {
 	setting := os.Getenv("DISTCACHE_REQUESTS")
@@ -35,11 +39,8 @@ func TestDiskRequests(t *testing.T) {
 		t.Fatalf("the number of keys must be from %d to %d, but is %q", minKeys, maxKeys, setting)
 	}
 	sys, dir := buildSystem(t), testutil.ShortDir(t)
-	addresses, err := procs.FreeAddresses(3)
-	testutil.OK(t, err)
-	m := &meter{logins: logins, memory: 64<<20 + 200*logins,
-		peers: map[string]string{"n1": addresses[0], "n2": addresses[1]}}
-	m.fill(t, sys, filepath.Join(dir, "files", "n1"), addresses[2])
+	m := newMeter(t, logins)
+	m.fill(t, m.hostNode(sys.bin, filepath.Join(dir, "files")))
 	image := filepath.Join(dir, "image")
 	run(t, "mke2fs", "-q", "-t", "ext4", "-b", "4096", "-N", "512", "-E", "lazy_itable_init=0",
 		"-d", filepath.Join(dir, "files"), image, "20G")
@@ -56,19 +57,19 @@ func TestDiskRequests(t *testing.T) {
 		m.sh("du -m /data/n1/*.db"))
 
 	// The first two counts have no limit, because they depend on when the node last trimmed its Raft log.
-	m.count("start after a crash under load", 0, func() { m.start("n1", "") })
+	m.count("start after a crash under load", 0, func() { m.start("n1") })
 	m.stop("TERM")
-	m.count("start after a stop", 0, func() { m.start("n1", "-raft-log-age 3s") })
+	m.count("start after a stop", 0, func() { m.start("n1", trimSoon...) })
 	m.poll("a trim of the Raft log", func() bool {
 		s := m.status("n1")
 		return s.Leader != "" && (s.LogFirst == 0 || s.LogFirst+10 > s.Applied)
 	})
 	m.stop("KILL")
-	m.count("start after a crash, short Raft log", 1, func() { m.start("n1", "") })
+	m.count("start after a crash, short Raft log", 1, func() { m.start("n1") })
 	m.count("verify", 2, func() { m.sh("%s verify", admin("n1")) })
 	m.count("backup", 0, func() { m.sh("%s backup - >/dev/null", admin("n1")) })
 	m.count("join, both nodes", 3, func() {
-		m.start("n2", "-join "+m.peers["n1"])
+		m.start("n2", m.joinFlags()...)
 		m.poll("the join", func() bool { return m.status("n2").Voter })
 	})
 	m.count("compact", 0, func() { m.sh("%s compact", admin("n1")) })
@@ -80,13 +81,41 @@ type meter struct {
 	logins int
 	memory int               // memory is the limit of each node in bytes, including its page cache.
 	peers  map[string]string // peers holds the peer address of each node.
+	redis  string            // redis is the Redis address of the node on the host.
 }
 
-// fill runs a node on the host, stores the logins, rewrites them at random, and kills the node.
-func (m *meter) fill(t *testing.T, sys system, dir, redis string) {
-	node := procs.Process{Name: "n1", Command: []string{filepath.Join(sys.bin, "dc_server"), "-node", "n1",
-		"-data", dir, "-peer", m.peers["n1"], "-redis", "IP:" + redis, "-timeout", "30s", "-disk-reserve", "0",
-		"-memory-limit", strconv.Itoa(m.memory)}}
+// newMeter returns a meter that has no guest yet.
+func newMeter(t *testing.T, logins int) *meter {
+	addresses, err := procs.FreeAddresses(3)
+	testutil.OK(t, err)
+	return &meter{logins: logins, memory: 64<<20 + 200*logins, redis: addresses[2],
+		peers: map[string]string{"n1": addresses[0], "n2": addresses[1]}}
+}
+
+// flags returns the flags that a node has on the host and in the guest. dir is the directory with the files of all
+// nodes.
+func (m *meter) flags(dir, node string) []string {
+	return []string{"-node", node, "-data", filepath.Join(dir, node), "-peer", m.peers[node], "-disk-reserve", "0"}
+}
+
+// guestFlags returns the flags of a node in the guest, followed by more. dir is as for flags.
+func (m *meter) guestFlags(dir, node string, more ...string) []string {
+	own := []string{"-listen", "UNIX:/tmp/" + node + ".sock", "-heartbeat", "3s", "-slow-disk", "9s"}
+	return slices.Concat(m.flags(dir, node), own, more)
+}
+
+// joinFlags returns the flags that make a node join the first node.
+func (m *meter) joinFlags() []string { return []string{"-join", m.peers["n1"]} }
+
+// hostNode returns the first node as a process on the host. bin is the directory of dc_server, and dir is as for flags.
+func (m *meter) hostNode(bin, dir string) *procs.Process {
+	command := []string{filepath.Join(bin, "dc_server"), "-redis", "IP:" + m.redis, "-timeout", "30s",
+		"-memory-limit", strconv.Itoa(m.memory)}
+	return &procs.Process{Name: "n1", Command: append(command, m.flags(dir, "n1")...)}
+}
+
+// fill starts node on the host, stores the logins, rewrites them at random, and kills the node.
+func (m *meter) fill(t *testing.T, node *procs.Process) {
 	node.KillOnCleanup(t)
 	testutil.OK(t, node.Start())
 	defer node.Kill()
@@ -96,7 +125,7 @@ func (m *meter) fill(t *testing.T, sys system, dir, redis string) {
 		}
 		return nil
 	})
-	conn, err := workload.Dial(redis, replyTimeout)
+	conn, err := workload.Dial(m.redis, replyTimeout)
 	testutil.OK(t, err)
 	defer conn.Close()
 	const batch = 100
@@ -118,12 +147,12 @@ func (m *meter) fill(t *testing.T, sys system, dir, redis string) {
 }
 
 // start starts a node in a control group of its own, and waits until the node has opened its files.
-func (m *meter) start(node, flags string) {
+func (m *meter) start(node string, moreFlags ...string) {
+	flags := strings.Join(m.guestFlags("/data", node, moreFlags...), " ")
 	m.sh(`n=%s; group=/sys/fs/cgroup/$n; mkdir -p $group; echo %d >$group/memory.max; : >/tmp/$n.log
-		(echo 0 >$group/cgroup.procs; exec dc_server -node $n -data /data/$n -peer %s -listen UNIX:/tmp/$n.sock \
-			-heartbeat 3s -slow-disk 9s -disk-reserve 0 %s) >/tmp/$n.log 2>&1 &
+		(echo 0 >$group/cgroup.procs; exec dc_server %s) >/tmp/$n.log 2>&1 &
 		echo $! >/tmp/$n.pid
-		until grep -q started /tmp/$n.log; do kill -0 $!; usleep 500000; done`, node, m.memory, m.peers[node], flags)
+		until grep -q started /tmp/$n.log; do kill -0 $!; usleep 500000; done`, node, m.memory, flags)
 }
 
 // stop sends a signal to the first node, and waits until it has exited.
