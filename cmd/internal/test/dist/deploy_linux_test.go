@@ -26,12 +26,22 @@ type deployment struct {
 	t     *testing.T
 	tools string // the directory of the binaries
 	certs string // the CA directory created by "dc_admin certs"
-	image struct {
-		entrypoint []string
-		env        map[string]string
-	}
-	all  []*container
-	next int // the last octet of the most recently assigned IP address
+	image image
+	all   []*container
+	next  int // the last octet of the most recently assigned IP address
+}
+
+// An image holds the entry point and the environment of the Containerfile.
+type image struct {
+	entrypoint []string
+	env        map[string]string
+}
+
+// A certificate describes the certificate that a container has in /certs.
+type certificate struct {
+	role, name string
+	hosts      []string
+	prefix     string // prefix starts the file names of the certificate and its key.
 }
 
 // A container is one simulated container of a deployment.
@@ -40,12 +50,13 @@ type container struct {
 	names   []string
 	command []string
 	env     map[string]string
+	cert    certificate
 	address string
 	process *exec.Cmd
 	log     *testutil.Buffer
 }
 
-// newDeployment builds the programs and reads the entry point and environment from the Containerfile.
+// newDeployment builds the programs and creates a CA.
 func newDeployment(t *testing.T) *deployment {
 	t.Helper()
 	if os.Getenv(enableEnv) == "" {
@@ -56,30 +67,46 @@ func newDeployment(t *testing.T) *deployment {
 		testutil.Missing(t, "creating networks requires root")
 	}
 	newMachine(t) // ends the test if namespaces are unavailable
-	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
+	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca"), image: readImage(t)}
 	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/dc_..."))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	f.admin("certs", "init", f.certs)
+	return f
+}
 
+func readImage(t *testing.T) image {
+	t.Helper()
 	text, err := os.ReadFile(deploy + "Containerfile")
 	testutil.OK(t, err)
-	f.image.env = map[string]string{}
+	im := image{env: map[string]string{}}
 	for line := range strings.Lines(string(text)) {
 		word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		switch word {
 		case "ENTRYPOINT":
-			testutil.OK(t, json.Unmarshal([]byte(rest), &f.image.entrypoint))
+			testutil.OK(t, json.Unmarshal([]byte(rest), &im.entrypoint))
 		case "ENV":
 			for _, setting := range strings.Fields(rest) {
 				name, val, _ := strings.Cut(setting, "=")
-				f.image.env[name] = val
+				im.env[name] = val
 			}
 		}
 	}
-	return f
+	return im
+}
+
+// environment returns the variables of container c, in the form NAME=VALUE.
+func (im image) environment(c *container) (list []string) {
+	env, variable := maps.Clone(im.env), regexp.MustCompile(`\$\((\w+)\)`)
+	maps.Copy(env, c.env)
+	for name, val := range env {
+		// Expand $(NAME) references as Kubernetes does.
+		val = variable.ReplaceAllStringFunc(val, func(v string) string { return env[v[2:len(v)-1]] })
+		list = append(list, name+"="+val)
+	}
+	return list
 }
 
 func (f *deployment) admin(args ...string) {
@@ -89,8 +116,8 @@ func (f *deployment) admin(args ...string) {
 	}
 }
 
-// add creates the file system and network of container c. The first container hosts the bridge that connects all
-// containers.
+// add creates the file system, the network and the certificate of container c. The first container hosts the bridge
+// that connects all containers.
 func (f *deployment) add(c *container) {
 	f.t.Helper()
 	c.machine = newMachine(f.t)
@@ -112,6 +139,7 @@ func (f *deployment) add(c *container) {
 	c.run("ip", "link", "set", "eth0", "up")
 	f.all = append(f.all, c)
 	f.assignAddress(c)
+	f.certify(c)
 }
 
 // assignAddress gives c a new IP address and updates /etc/hosts in every container.
@@ -130,31 +158,35 @@ func (f *deployment) assignAddress(c *container) {
 	}
 }
 
-// certify issues a certificate and installs it in the directory dir of container c.
-func (f *deployment) certify(c *container, dir, role, name string, hosts ...string) {
+// issue issues cert. It returns a map from the path of each file in the container to its path on the host.
+func (f *deployment) issue(cert certificate) map[string]string {
 	f.t.Helper()
-	f.admin(append([]string{"certs", "new", f.certs, role, name}, hosts...)...)
-	c.run("mkdir", "-p", dir)
-	for _, file := range []string{"cert.pem", "key.pem", "ca.pem"} {
-		c.copyIn(filepath.Join(f.certs, name, file), dir+"/"+file)
+	f.admin(append([]string{"certs", "new", f.certs, cert.role, cert.name}, cert.hosts...)...)
+	dir := filepath.Join(f.certs, cert.name)
+	return map[string]string{
+		"/certs/ca.pem":                      filepath.Join(dir, "ca.pem"),
+		"/certs/" + cert.prefix + "cert.pem": filepath.Join(dir, "cert.pem"),
+		"/certs/" + cert.prefix + "key.pem":  filepath.Join(dir, "key.pem"),
+	}
+}
+
+// certify issues the certificate of container c, and installs it there.
+func (f *deployment) certify(c *container) {
+	f.t.Helper()
+	c.run("mkdir", "-p", "/certs")
+	for inside, source := range f.issue(c.cert) {
+		c.copyIn(source, inside)
 	}
 	// Kubernetes mounts secrets as owned by root and readable by the pod's group.
-	c.run("chown", "-R", "root:65532", dir)
-	c.run("chmod", "440", dir+"/key.pem")
+	c.run("chown", "-R", "root:65532", "/certs")
+	c.run("chmod", "440", "/certs/"+c.cert.prefix+"key.pem")
 }
 
 // commandIn returns a command that runs in container c as the image's user.
 func (f *deployment) commandIn(c *container, args ...string) *exec.Cmd {
 	cmd := c.machine.command(append([]string{"setpriv", "--reuid", "65532", "--regid", "65532", "--clear-groups"},
 		args...)...)
-	env, variable := maps.Clone(f.image.env), regexp.MustCompile(`\$\((\w+)\)`)
-	maps.Copy(env, c.env)
-	cmd.Env = []string{"PATH=/usr/bin"}
-	for name, val := range env {
-		// Expand $(NAME) references as Kubernetes does.
-		val = variable.ReplaceAllStringFunc(val, func(v string) string { return env[v[2:len(v)-1]] })
-		cmd.Env = append(cmd.Env, name+"="+val)
-	}
+	cmd.Env = append([]string{"PATH=/usr/bin"}, f.image.environment(c)...)
 	return cmd
 }
 
@@ -235,7 +267,8 @@ func read(t *testing.T, file string, documents ...any) {
 	}
 }
 
-func TestCompose(t *testing.T) {
+// composeContainers returns the containers of compose.yaml. The last one is the proxy.
+func composeContainers(t *testing.T, im image) (all []*container) {
 	var file struct {
 		Services map[string]struct {
 			Entrypoint, Command, Volumes []string
@@ -243,26 +276,32 @@ func TestCompose(t *testing.T) {
 		}
 	}
 	read(t, "compose.yaml", &file)
-	f := newDeployment(t)
-	// checkRollingRestart expects the proxy to be the last container. Sorting the services by name achieves that.
 	for _, name := range slices.Sorted(maps.Keys(file.Services)) {
 		s := file.Services[name]
 		if s.Entrypoint == nil {
-			s.Entrypoint = f.image.entrypoint
+			s.Entrypoint = im.entrypoint
 		}
-		c := &container{names: []string{name}, command: slices.Concat(s.Entrypoint, s.Command), env: s.Environment}
-		f.add(c)
-		role := "node"
+		cert := certificate{role: "node", name: name, hosts: []string{name}}
 		if name == "proxy" {
-			role = "client"
+			cert.role = "client"
 		}
-		f.certify(c, "/certs", role, name, name)
+		all = append(all, &container{names: []string{name}, command: slices.Concat(s.Entrypoint, s.Command),
+			env: s.Environment, cert: cert})
+	}
+	return all
+}
+
+func TestCompose(t *testing.T) {
+	f := newDeployment(t)
+	for _, c := range composeContainers(t, f.image) {
+		f.add(c)
 	}
 	f.checkRollingRestart()
 	f.checkRepair("docker compose run --rm --entrypoint dc_admin cache2", nil)
 }
 
-func TestStatefulSet(t *testing.T) {
+// manifestContainers returns the containers of the nodes in kubernetes.yaml, followed by a web server's sidecar.
+func manifestContainers(t *testing.T, im image) (all []*container) {
 	type env struct {
 		Name, Value string
 		ValueFrom   struct {
@@ -285,12 +324,12 @@ func TestStatefulSet(t *testing.T) {
 		}
 	}
 	read(t, "kubernetes.yaml", &budget, &configMap, &service, &set)
-	f := newDeployment(t)
 	domain := set.Spec.ServiceName
 	for i := range set.Spec.Replicas {
 		pod := fmt.Sprint(set.Metadata.Name, "-", i)
-		c := &container{names: []string{pod + "." + domain, domain}, command: f.image.entrypoint,
-			env: map[string]string{}}
+		c := &container{names: []string{pod + "." + domain, domain}, command: im.entrypoint, env: map[string]string{}}
+		// The Secret's keys start with the pod's name.
+		c.cert = certificate{role: "node", name: pod, hosts: c.names, prefix: pod + "-"}
 		for _, v := range set.Spec.Template.Spec.Containers[0].Env {
 			if v.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 				v.Value = pod
@@ -300,23 +339,29 @@ func TestStatefulSet(t *testing.T) {
 			}
 			c.env[v.Name] = v.Value
 		}
-		f.add(c)
-		f.certify(c, "/certs", "node", pod, pod+"."+domain, domain)
-		for _, file := range []string{"cert.pem", "key.pem"} { // The Secret's keys start with the pod's name.
-			c.run("mv", "/certs/"+file, "/certs/"+pod+"-"+file)
-		}
+		all = append(all, c)
 	}
 	web := &container{names: []string{"web"}, env: map[string]string{"DC_ADMIN_CONNECT": "UNIX:/run/distcache/admin"},
 		command: []string{"dc_client", "-listen", "UNIX:/run/distcache/scache", "-admin", "UNIX:/run/distcache/admin",
-			"-certs", "/certs", "-server", "TLS:" + domain + ":9001", "-mintimeout", "300000"}}
-	f.add(web)
-	f.certify(web, "/certs", "client", "web")
-	f.checkRollingRestart()
+			"-certs", "/certs", "-server", "TLS:" + domain + ":9001", "-mintimeout", "300000"},
+		cert: certificate{role: "client", name: "web"}}
+	return append(all, web)
+}
 
+// repairPodCommand returns the command of the container in kubernetes-repair.yaml.
+func repairPodCommand(t *testing.T, im image) []string {
 	var repair struct {
 		Spec struct{ Containers []struct{ Args []string } }
 	}
 	read(t, "kubernetes-repair.yaml", &repair)
-	idle := slices.Concat(f.image.entrypoint, repair.Spec.Containers[0].Args)
-	f.checkRepair("kubectl exec distcache-repair -- dc_admin", idle)
+	return slices.Concat(im.entrypoint, repair.Spec.Containers[0].Args)
+}
+
+func TestStatefulSet(t *testing.T) {
+	f := newDeployment(t)
+	for _, c := range manifestContainers(t, f.image) {
+		f.add(c)
+	}
+	f.checkRollingRestart()
+	f.checkRepair("kubectl exec distcache-repair -- dc_admin", repairPodCommand(t, f.image))
 }
