@@ -375,19 +375,12 @@ func clip(s string, width int) string {
 }
 
 // wrap breaks s into lines of at most width runes, at word boundaries where possible.
-func wrap(s string, width int) (lines []string) {
-	line := ""
+func wrap(s string, width int) []string {
+	var words []string
 	for word := range strings.FieldsSeq(s) {
-		if line != "" && utf8.RuneCountInString(line+" "+word) > width {
-			lines, line = append(lines, line), ""
-		}
-		if line != "" {
-			line += " "
-		}
-		for line += word; utf8.RuneCountInString(line) > width; {
-			r := []rune(line)
-			lines, line = append(lines, string(r[:width])), string(r[width:])
+		for part := range slices.Chunk([]rune(word), max(1, width)) {
+			words = append(words, string(part))
 		}
 	}
-	return append(lines, line)
+	return config.Wrap(words, width)
 }

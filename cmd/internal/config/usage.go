@@ -129,20 +129,29 @@ func printRow(w io.Writer, left int, synopsis, description string) {
 	wrapText(w, usageWidth, line, indent, description)
 }
 
-// wrapText prints text word-wrapped to the given width. The parameter line is the prefix of the first output line, and
-// indent is the prefix of the other lines.
-func wrapText(w io.Writer, width int, line, indent, text string) {
-	fresh := true
-	for _, word := range strings.Fields(text) {
-		if !fresh && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
-			fmt.Fprintln(w, line)
-			line, fresh = indent, true
-		}
-		if !fresh {
-			line += " "
-		}
-		line += word
-		fresh = false
+// wrapText prints text word-wrapped to the given width. first is the prefix of the first line, and indent is the prefix
+// of the other lines. Both must have the same length.
+func wrapText(w io.Writer, width int, first, indent, text string) {
+	prefix := first
+	for _, line := range Wrap(strings.Fields(text), width-len(indent)) {
+		fmt.Fprintln(w, prefix+line)
+		prefix = indent
 	}
-	fmt.Fprintln(w, line)
+}
+
+// Wrap joins words into one or more lines of at most width runes. A longer word gets a line of its own.
+func Wrap(words []string, width int) (lines []string) {
+	line := ""
+	for _, word := range words {
+		switch {
+		case line == "":
+			line = word
+		case utf8.RuneCountInString(line+" "+word) <= width:
+			line += " " + word
+		default:
+			lines = append(lines, line)
+			line = word
+		}
+	}
+	return append(lines, line)
 }
