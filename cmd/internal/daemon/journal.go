@@ -6,23 +6,14 @@ import (
 	"io"
 	"log/syslog"
 	"os"
-	"syscall"
+
+	"github.com/coreos/go-systemd/v22/journal"
 )
 
-// isJournal reports whether w is connected to systemd's journal. systemd puts the device and inode of that connection
-// into JOURNAL_STREAM (see systemd.exec(5)). The variable alone proves nothing, because a process whose output is
-// redirected inherits it too.
+// isJournal reports whether w is standard error, and systemd has connected that to its journal.
 func isJournal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	if err != nil {
-		return false
-	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	return ok && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", st.Dev, st.Ino)
+	isConnected, _ := journal.StderrIsJournalStream() // After an error, plain lines are the safe choice.
+	return isConnected && w == io.Writer(os.Stderr)
 }
 
 // A journalWriter starts each line with a priority such as <4>, which the journal removes and records (see

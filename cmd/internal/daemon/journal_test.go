@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
@@ -29,31 +31,49 @@ func fakeJournal(t *testing.T) (*os.File, func() string) {
 	}
 }
 
+// useAsStderr makes f the process's standard error until the test ends. The test must not be parallel.
+func useAsStderr(t *testing.T, f *os.File) {
+	t.Helper()
+	original, err := unix.Dup(unix.Stderr)
+	testutil.OK(t, err)
+	t.Cleanup(func() {
+		testutil.OK(t, unix.Dup2(original, unix.Stderr))
+		unix.Close(original)
+	})
+	testutil.OK(t, unix.Dup2(int(f.Fd()), unix.Stderr))
+}
+
 // TestJournalPriorities checks that log messages have priorities in the journal, in both formats, and nowhere else.
 func TestJournalPriorities(t *testing.T) {
 	for format, start := range map[string]string{"text": "time=", "json": `\{"time":`} {
-		redirected, readRedirected := fakeJournal(t)
-		journal, readJournal := fakeJournal(t) // JOURNAL_STREAM now names this file only.
-		set, opts := flagsForTest()
-		_, err := set.Parse([]string{"-log-level", "debug", "-log-format", format}, nil)
-		testutil.OK(t, err)
-		for _, stderr := range []*os.File{journal, redirected} {
-			out, err := opts.openLog("testd", stderr, nil)
-			testutil.OK(t, err)
-			log := out.logger().With("node", "n1")
-			log.Debug("a")
-			log.Info("b")
-			log.Warn("c", "forged", "\n<0>d")
-			log.Error("e")
+		for name, want := range map[string]string{
+			"journal":    fmt.Sprintf(`^<7>%s.*\n<6>%[1]s.*\n<4>%[1]s.*\n<3>%[1]s.*n1.*\n$`, start),
+			"redirected": `^(` + start + `.*\n){4}$`,
+		} {
+			t.Run(format+"/"+name, func(t *testing.T) {
+				stderr, read := fakeJournal(t)
+				if name == "redirected" {
+					fakeJournal(t) // JOURNAL_STREAM now names another file.
+				}
+				useAsStderr(t, stderr)
+				set, opts := flagsForTest()
+				_, err := set.Parse([]string{"-log-level", "debug", "-log-format", format}, nil)
+				testutil.OK(t, err)
+				out, err := opts.openLog("testd", os.Stderr, nil)
+				testutil.OK(t, err)
+				log := out.logger().With("node", "n1")
+				log.Debug("a")
+				log.Info("b")
+				log.Warn("c", "forged", "\n<0>d")
+				log.Error("e")
+				testutil.Until(t, func() error {
+					if !regexp.MustCompile(want).MatchString(read()) {
+						return fmt.Errorf("standard error:\n%s", read())
+					}
+					return nil
+				})
+			})
 		}
-		prefixed := regexp.MustCompile(fmt.Sprintf(`^<7>%s.*\n<6>%[1]s.*\n<4>%[1]s.*\n<3>%[1]s.*n1.*\n$`, start))
-		plain := regexp.MustCompile(`^(` + start + `.*\n){4}$`)
-		testutil.Until(t, func() error {
-			if !prefixed.MatchString(readJournal()) || !plain.MatchString(readRedirected()) {
-				return fmt.Errorf("journal:\n%sredirected:\n%s", readJournal(), readRedirected())
-			}
-			return nil
-		})
 	}
 }
 
