@@ -5,17 +5,25 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 
-// majorityLost explains to a joining node why the cluster can never elect a leader again. It returns "" if a quorum is
-// still possible.
-func (s *Store) majorityLost(answers probe.Results) string {
+var _ quorumloss.Detector[Member] = storeExtension{}
+
+// DetectLoss implements [quorumloss.Detector]. It does not use the Store, which may be nil.
+func (storeExtension) DetectLoss(members []Member) *quorumloss.Loss {
 	var all []quorumloss.Member
-	for _, m := range s.membersOf(answers) {
+	for _, m := range members {
 		all = append(all, quorumloss.Member{Name: m.Name, Voter: m.Voter, IsReplaced: m.Instead != "",
 			Elsewhere: m.Elsewhere, IsUnreachable: m.Error != "" || m.Role == RoleUnreachable,
 			Sessions: m.Sessions, LastIndex: m.LastIndex, LastTerm: m.LastTerm})
 	}
-	if loss := quorumloss.Detect(all); loss != nil {
-		return loss.String()
+	return quorumloss.Detect(all)
+}
+
+// majorityLost explains to a joining node why the cluster can never elect a leader again. It returns "" if a quorum is
+// still possible.
+func (s *Store) majorityLost(answers probe.Results) string {
+	loss := storeExtension{s}.DetectLoss(s.membersOf(answers))
+	if loss == nil {
+		return ""
 	}
-	return ""
+	return loss.String()
 }

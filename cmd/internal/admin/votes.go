@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/distcache/distcache/internal/base/extension"
 	"github.com/distcache/distcache/internal/monitoring/quorumloss"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -55,13 +56,8 @@ func Votes(members []raftstore.Member) string {
 
 // MajorityLost checks whether members have permanently lost their quorum. It returns nil if a quorum is still possible.
 func MajorityLost(members []raftstore.Member) *quorumloss.Loss {
-	var all []quorumloss.Member
-	for _, m := range members {
-		all = append(all, quorumloss.Member{Name: m.Name, Voter: m.Voter, IsReplaced: m.Instead != "",
-			Elsewhere: m.Elsewhere, IsUnreachable: m.Error != "" || m.Role == raftstore.RoleUnreachable,
-			Sessions: m.Sessions, LastIndex: m.LastIndex, LastTerm: m.LastTerm})
-	}
-	return quorumloss.Detect(all)
+	var noStore *raftstore.Store // dc_admin has no node, and the type is enough to find the extension.
+	return extension.As[quorumloss.Detector[raftstore.Member]](noStore).DetectLoss(members)
 }
 
 // missingVotersAdvice is the remedy for a lost quorum if the unreachable voters may or may not still exist.

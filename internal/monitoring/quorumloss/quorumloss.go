@@ -53,6 +53,9 @@ func Detect(members []Member) *Loss {
 	return &l
 }
 
+// A Detector calls [Detect] for members of the public type M. The extension of a raftstore.Store is a Detector.
+type Detector[M any] interface{ DetectLoss(members []M) *Loss }
+
 func (l *Loss) String() string {
 	text := DirectoriesLost(l.Lost) + ", and with that a majority of the votes: no leader can be elected again. "
 	if l.Elsewhere {
