@@ -27,6 +27,7 @@ func (r *Recent) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler].
 func (r *Recent) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &r.stats) }
 
-// SetRecent sets the load statistics that the node reports in its Status and to other members. dc_server calls it about
-// once per second, and does not modify the maps and slices in stats afterwards.
+var _ loadstats.Receiver = storeExtension{}
+
+// SetRecent implements [loadstats.Receiver]. The node reports stats in its Status and to other members.
 func (s storeExtension) SetRecent(stats *loadstats.Recent) { s.recent.Store(&Recent{*stats}) }

@@ -12,6 +12,7 @@ type memoryExtension struct{ *Memory }
 func init() { extension.Register(func(m *Memory) any { return memoryExtension{m} }) }
 
 var (
-	_ NonBlocking       = memoryExtension{}
-	_ inspect.Inspector = memoryExtension{}
+	_ NonBlocking             = memoryExtension{}
+	_ inspect.Inspector       = memoryExtension{}
+	_ inspect.ExpiringCounter = memoryExtension{}
 )

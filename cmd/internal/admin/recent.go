@@ -26,5 +26,5 @@ func NewRecent(stats *loadstats.Recent) *raftstore.Recent {
 
 // SetRecent sets the load statistics that node reports in its status.
 func SetRecent(node *raftstore.Store, stats *loadstats.Recent) {
-	extension.Of(node).(interface{ SetRecent(*loadstats.Recent) }).SetRecent(stats)
+	extension.As[loadstats.Receiver](node).SetRecent(stats)
 }

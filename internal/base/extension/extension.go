@@ -4,7 +4,11 @@
 // An extension is found by the store's exact type, and not by a method. A wrapper that embeds the store would inherit
 // any method. The servers would then send requests through the inherited methods, and bypass the wrapper's overrides.
 //
-// The public servers register their cores in the same way; see serve.Of.
+// The public servers register their cores in the same way; see serve.Of. So do client.Conn and raftstore.Recent.
+// Register no further type that is not a store.
+//
+// Callers find an extension's methods by a type assertion, so the compiler does not notice a changed signature. Assert
+// beside each method that the extension implements its interface.
 package extension
 
 import "reflect"

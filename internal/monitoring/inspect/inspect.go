@@ -27,6 +27,9 @@ type Inspector interface {
 	ListPages(ctx context.Context, db uint8) ([]string, error)
 }
 
+// An ExpiringCounter is a store that counts its items that have an expiry.
+type ExpiringCounter interface{ Expiring() int }
+
 // WalkStep is the number of keys that WalkSizes examines before it unlocks the store.
 const WalkStep = 500
 

@@ -7,6 +7,13 @@ import (
 	"slices"
 )
 
+// A Receiver is a store that reports the load of its daemon.
+type Receiver interface {
+	// SetRecent replaces the statistics. The daemon calls it about once per second, and does not modify the maps and
+	// slices in stats afterwards.
+	SetRecent(stats *Recent)
+}
+
 // Recent describes a daemon's load over the last few seconds. A field is zero if its value is unknown or the event did
 // not occur.
 type Recent struct {
