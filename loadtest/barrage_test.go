@@ -156,7 +156,7 @@ func (w *recordingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 var openers = map[string]func([]wire.Address) func(int) (store.Store, error){"Servers": Servers, "EachTime": EachTime}
 
 func TestBarrageOverTheWire(t *testing.T) {
-	address, _ := serve(t, newMemory(t), "")
+	address, _ := storetest.Serve(t, storetest.NewMemory(t), "")
 	for name, open := range openers {
 		t.Run(name, func(t *testing.T) {
 			cfg := barrageConfig(nil)
@@ -183,8 +183,8 @@ func TestBarrageWithoutServer(t *testing.T) {
 // TestBarrageLosesServer checks that a server that stops is reported as not responding, rather than as responding
 // incorrectly.
 func TestBarrageLosesServer(t *testing.T) {
-	store := &stoppingStore{Store: newMemory(t)}
-	address, stop := serve(t, store, "")
+	store := &stoppingStore{Store: storetest.NewMemory(t)}
+	address, stop := storetest.Serve(t, store, "")
 	store.stop = stop
 	cfg := barrageConfig(nil)
 	cfg.Open = EachTime([]wire.Address{address})
@@ -212,7 +212,7 @@ func (l *stoppingStore) Have(ctx context.Context, id []byte) error {
 func TestBarrageEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := RunBarrage(ctx, barrageConfig(newMemory(t))); !errors.Is(err, context.Canceled) {
+	if _, err := RunBarrage(ctx, barrageConfig(storetest.NewMemory(t))); !errors.Is(err, context.Canceled) {
 		t.Errorf("RunBarrage returned the wrong error: %v", err)
 	}
 }
@@ -226,7 +226,7 @@ func TestBarrageConfig(t *testing.T) {
 		"long timeout": func(c *BarrageConfig) { c.Timeout = wire.MaxTimeout },
 		"negative":     func(c *BarrageConfig) { c.TimeoutVar = -1 },
 	} {
-		cfg := barrageConfig(newMemory(t))
+		cfg := barrageConfig(storetest.NewMemory(t))
 		change(&cfg)
 		if _, err := RunBarrage(t.Context(), cfg); err == nil {
 			t.Errorf("%s: got no error, want one", name)

@@ -28,9 +28,9 @@ func benchConfig(t *testing.T, mix string, addresses ...wire.Address) BenchConfi
 }
 
 func TestBench(t *testing.T) {
-	m := newMemory(t)
-	a, _ := serve(t, m, "")
-	b, _ := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, _ := storetest.Serve(t, m, "")
+	b, _ := storetest.Serve(t, m, "")
 	for name, change := range map[string]func(*BenchConfig){
 		"pipelined":  func(*BenchConfig) {},
 		"one by one": func(c *BenchConfig) { c.Pipeline = 1 },
@@ -72,8 +72,8 @@ func TestBench(t *testing.T) {
 // TestBenchRunsRepeatedly checks that a rate-limited Bench can run several times with the same preloaded sessions. It
 // also checks that the method Bench.Keep removes all but the requested number of those sessions.
 func TestBenchRunsRepeatedly(t *testing.T) {
-	m := newMemory(t)
-	a, _ := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, _ := storetest.Serve(t, m, "")
 	cfg := benchConfig(t, "get=1", a)
 	cfg.Open, cfg.Addresses, cfg.PreloadTimeout = Servers(cfg.Addresses), nil, time.Hour
 	b, err := NewBench(t.Context(), cfg)
@@ -108,8 +108,8 @@ func TestBenchRunsRepeatedly(t *testing.T) {
 // TestBenchReallyAdds checks that the number of sessions in the store matches the number of ADDs that the benchmark
 // reports.
 func TestBenchReallyAdds(t *testing.T) {
-	m := newMemory(t)
-	a, _ := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, _ := storetest.Serve(t, m, "")
 	r, err := RunBench(t.Context(), benchConfig(t, "add=1", a))
 	testutil.OK(t, err)
 	// Allow the store to hold a few more sessions than were reported, because requests in flight at the end of the run
@@ -130,8 +130,8 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 		"failing":    {&storetest.Faulty{Fail: true}, "add=1", "DISCONNECTED"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tt.store.Store, tt.store.Every = newMemory(t), 20
-			a, _ := serve(t, tt.store, "")
+			tt.store.Store, tt.store.Every = storetest.NewMemory(t), 20
+			a, _ := storetest.Serve(t, tt.store, "")
 			r := runBenchUntil(t, benchConfig(t, tt.mix, a), func(r *Result) bool {
 				return r.Errors[tt.error] > 0 && r.Total.Good > 0
 			})
@@ -145,7 +145,7 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 
 // TestBenchMisses checks that "not found" counts as a successful response and as a miss, not as an error.
 func TestBenchMisses(t *testing.T) {
-	a, _ := serve(t, &storetest.Faulty{Store: newMemory(t), Forget: true, Every: 10}, "")
+	a, _ := storetest.Serve(t, &storetest.Faulty{Store: storetest.NewMemory(t), Forget: true, Every: 10}, "")
 	r := runBenchUntil(t, benchConfig(t, "get=1", a), func(r *Result) bool {
 		return r.Total.Missed > 0 && r.Total.Missed < r.Total.Good
 	})
@@ -163,8 +163,8 @@ func TestBenchOutlivesServer(t *testing.T) {
 		"each time":  func(c *BenchConfig) { c.Persistent, c.Pipeline = false, 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newMemory(t)
-			a, stop := serve(t, m, "")
+			m := storetest.NewMemory(t)
+			a, stop := storetest.Serve(t, m, "")
 			at := strings.TrimPrefix(a.String(), "IP:")
 			cfg := benchConfig(t, "add=1", a)
 			cfg.Duration = time.Hour // the test stops the run by canceling ctx
@@ -185,7 +185,7 @@ func TestBenchOutlivesServer(t *testing.T) {
 			stop()
 			testutil.Eventually(t, "errors", func() bool { return bad.Load() > 0 })
 			before := m.Len()
-			serve(t, m, at)
+			storetest.Serve(t, m, at)
 			testutil.Eventually(t, "sessions again", func() bool { return m.Len() > before+100 })
 			cancel()
 			if r := <-out; r.Total.Good < 150 || r.LongestGap <= 0 || len(r.Errors) == 0 {
@@ -205,7 +205,7 @@ func TestOverTLS(t *testing.T) {
 	at := testutil.Address(t, "TLS:"+free[0])
 	l, err := at.WithTLS(&wire.TLS{Config: web.TLS}).Listen(t.Context())
 	testutil.OK(t, err)
-	s, err := server.New(server.Config{Store: newMemory(t)})
+	s, err := server.New(server.Config{Store: storetest.NewMemory(t)})
 	testutil.OK(t, err)
 	testutil.Serve(t, l, s)
 	at = at.WithTLS(&wire.TLS{Config: web.Client().Transport.(*http.Transport).TLSClientConfig})
@@ -234,7 +234,7 @@ func TestOverTLS(t *testing.T) {
 
 // TestBenchWithOneServerDown checks that a benchmark runs even if one of its servers is down from the start.
 func TestBenchWithOneServerDown(t *testing.T) {
-	a, _ := serve(t, newMemory(t), "")
+	a, _ := storetest.Serve(t, storetest.NewMemory(t), "")
 	cfg := benchConfig(t, "get=1", testutil.Address(t, "UNIX:/nobody/listens"), a)
 	cfg.Pipeline = 1
 	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 && r.Errors["no connection"] > 0 })
@@ -270,8 +270,8 @@ func TestBenchThatCannotStart(t *testing.T) {
 
 // TestBenchOfRecords checks that a benchmark can load, store and erase records of any size, in every connection mode.
 func TestBenchOfRecords(t *testing.T) {
-	m := newMemory(t)
-	a, _ := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, _ := storetest.Serve(t, m, "")
 	for name, change := range map[string]func(*BenchConfig){
 		"pipelined":  func(*BenchConfig) {},
 		"one by one": func(c *BenchConfig) { c.Pipeline = 1 },

@@ -7,34 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
-	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/server"
-	"github.com/distcache/distcache/wire/store"
 )
-
-func newMemory(t *testing.T) *store.Memory {
-	m := store.NewMemory(0)
-	t.Cleanup(func() { _ = m.Close() })
-	return m
-}
-
-// serve runs a server for backend until the test ends or stop is called. The last argument is the listen address as
-// HOST:PORT, or "" for a free port.
-func serve(t *testing.T, backend store.Store, at string) (address wire.Address, stop func()) {
-	t.Helper()
-	if at == "" {
-		free, err := procs.FreeAddresses(1) // the port stays reserved while the server is stopped
-		testutil.OK(t, err)
-		at = free[0]
-	}
-	s, err := server.New(server.Config{Store: backend})
-	testutil.OK(t, err)
-	l := testutil.Listen(t, "tcp", at)
-	testutil.Serve(t, l, s)
-	return testutil.At(t, l), func() { _ = s.Close() }
-}
 
 // runBenchUntil runs a benchmark until enough returns true for its intermediate result, and returns the final result.
 // It ignores cfg.Duration.

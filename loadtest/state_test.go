@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/test/storetest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -108,8 +109,8 @@ func TestStateBarrageFindsWrongStores(t *testing.T) {
 }
 
 func TestStateBarrageOverTheWire(t *testing.T) {
-	m := newMemory(t)
-	address, _ := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	address, _ := storetest.Serve(t, m, "")
 	for name, open := range openers {
 		t.Run(name, func(t *testing.T) {
 			cfg := barrageConfig(nil)

@@ -45,9 +45,9 @@ func enough(n uint64) func(Counts) bool {
 }
 
 func TestLedgerOnCorrectServers(t *testing.T) {
-	m := newMemory(t)
-	a, _ := serve(t, m, "")
-	b, _ := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, _ := storetest.Serve(t, m, "")
+	b, _ := storetest.Serve(t, m, "")
 	l := newLedger(t, a, b)
 	for round := range uint64(2) {
 		testutil.OK(t, runLedger(t, l, enough(500*(round+1))))
@@ -69,8 +69,8 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 		"duplicate": {Duplicate: true}, "deny": {Deny: true}, "forget": {Forget: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bad.Store, bad.Every = newMemory(t), 20
-			a, _ := serve(t, bad, "")
+			bad.Store, bad.Every = storetest.NewMemory(t), 20
+			a, _ := storetest.Serve(t, bad, "")
 			l := newLedger(t, a)
 			err := runLedger(t, l, func(c Counts) bool { return c.Added > 20000 })
 			var wrong *Violations
@@ -85,12 +85,12 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 // TestVerify checks that Ledger.Verify detects sessions that were lost, changed or resurrected after Run. If the
 // outcome of a session's last request is unknown, Verify must accept the session as either present or absent.
 func TestVerify(t *testing.T) {
-	m := newMemory(t)
+	m := storetest.NewMemory(t)
 	bad := &storetest.Faulty{Store: m, Every: 10, Fail: true}
-	a, _ := serve(t, bad, "")
+	a, _ := storetest.Serve(t, bad, "")
 	l := newLedger(t, a)
 	testutil.OK(t, runLedger(t, l, func(c Counts) bool { return enough(300)(c) && c.Disconnected > 20 }))
-	a, _ = serve(t, m, "")
+	a, _ = storetest.Serve(t, m, "")
 	testutil.OK(t, l.Verify(t.Context(), a))
 	ctx := t.Context()
 	in := func(s state) (id []byte, n uint64) {
@@ -140,9 +140,9 @@ func TestVerify(t *testing.T) {
 
 // TestLedgerAcrossRestarts checks that a Ledger reports no violation when servers stop and restart without losing data.
 func TestLedgerAcrossRestarts(t *testing.T) {
-	m := newMemory(t)
-	a, stopA := serve(t, m, "")
-	b, stopB := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, stopA := storetest.Serve(t, m, "")
+	b, stopB := storetest.Serve(t, m, "")
 	l := newLedger(t, a, b)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -158,8 +158,8 @@ func TestLedgerAcrossRestarts(t *testing.T) {
 	stopB()
 	failed := l.Counts().NotSent
 	testutil.Eventually(t, "failures", func() bool { return l.Counts().NotSent > failed+10 })
-	serve(t, m, strings.TrimPrefix(a.String(), "IP:"))
-	serve(t, m, strings.TrimPrefix(b.String(), "IP:"))
+	storetest.Serve(t, m, strings.TrimPrefix(a.String(), "IP:"))
+	storetest.Serve(t, m, strings.TrimPrefix(b.String(), "IP:"))
 	more()
 	cancel()
 	testutil.OK(t, <-out)
@@ -171,8 +171,8 @@ func TestLedgerAcrossRestarts(t *testing.T) {
 }
 
 func TestVerifyWithoutServer(t *testing.T) {
-	m := newMemory(t)
-	a, stop := serve(t, m, "")
+	m := storetest.NewMemory(t)
+	a, stop := storetest.Serve(t, m, "")
 	l := newLedger(t, a)
 	testutil.OK(t, runLedger(t, l, enough(20)))
 	stop()

@@ -1,4 +1,5 @@
-// Package storetest provides conformance tests for implementations of [store.Records] and [store.Keyspace].
+// Package storetest provides conformance tests for implementations of [store.Records] and [store.Keyspace]. It also
+// has stores and servers for the tests of clients.
 package storetest
 
 import (

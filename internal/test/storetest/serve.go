@@ -1,4 +1,4 @@
-package durability
+package storetest
 
 import (
 	"testing"
@@ -10,15 +10,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-func newMemory(t *testing.T) *store.Memory {
+// NewMemory returns an empty store without limits, which is closed when the test ends.
+func NewMemory(t *testing.T) *store.Memory {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { _ = m.Close() })
 	return m
 }
 
-// serve runs a server for backend until the test ends or stop is called. The last argument is the listen address as
+// Serve runs a server for backend until the test ends or stop is called. The last argument is the listen address as
 // HOST:PORT, or "" for a free port.
-func serve(t *testing.T, backend store.Store, at string) (address wire.Address, stop func()) {
+func Serve(t *testing.T, backend store.Store, at string) (address wire.Address, stop func()) {
 	t.Helper()
 	if at == "" {
 		free, err := procs.FreeAddresses(1) // the port stays reserved while the server is stopped
