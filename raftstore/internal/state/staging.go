@@ -5,8 +5,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// This file accounts for staged trees: the temporary copies of paged collections that large transactions write before
-// they commit. A tree is staged while its root has a key with internalkey.StagingPrefix. The invariants are:
+// This file accounts for what transactions have staged. That is mainly staged trees: the temporary copies of paged
+// collections that large transactions write before they commit. A tree is staged while its root has a key with
+// internalkey.StagingPrefix. A staged piece (pieces.go) has such a key too, and counts like a root without pages. A
+// staged restore (replace.go) does not count here. The invariants are:
 //
 //  1. From level.StagedTrees on, a staged tree and its root are exempt from eviction and from the store's limits. They
 //     have their own limits instead; see package internalkey. Below that level, they count like a client's record.
@@ -17,8 +19,8 @@ import (
 // exemptsStaging reports whether the cluster's format level is high enough for staged trees to have their own limits.
 func (c *contents) exemptsStaging() bool { return c.level >= level.StagedTrees }
 
-// isStaging reports whether the record with the given key is the temporary root of a staged tree, and the format level
-// exempts such trees from the store's limits.
+// isStaging reports whether the record with the given key is a staged piece or the root of a staged tree, and the
+// format level exempts such records from the store's limits.
 func (c *contents) isStaging(key []byte) bool {
 	return c.exemptsStaging() && internalkey.IsStaging(key)
 }
