@@ -22,9 +22,6 @@ import (
 const adminPage = "admin-api.md"
 
 var (
-	// registeredRoute matches the pattern of a route in the source: a literal, to which a constant may be added.
-	registeredRoute = regexp.MustCompile(`\.Handle(?:Func)?\(\s*"([^"]+)"(?: ?\+ ?(\w+))?`)
-	pathConstant    = regexp.MustCompile(`(\w+) += "(/[^"]*)"`)
 	// routeRow matches the route and the role in a row of the page.
 	routeRow  = regexp.MustCompile("(?m)^\\| `([A-Z]+ /[^`]*)` \\| (\\w+) \\|")
 	firstCell = regexp.MustCompile(`(?m)^\|[^|]*`)
@@ -35,7 +32,7 @@ var (
 // routes that each of them serves, with the roles that they demand.
 func TestAdminRoutes(t *testing.T) {
 	s := newSite(t)
-	routes := registeredRoutes(t)
+	routes := testutil.AdminRoutes(t)
 	clients := map[string]*http.Client{"monitor": s.client("monitor"), "admin": s.client("admin")}
 	unserved := slices.Clone(routes)
 	for _, d := range s.startNodeAndProxy() {
@@ -55,25 +52,6 @@ func TestAdminRoutes(t *testing.T) {
 	if len(unserved) > 0 {
 		t.Errorf("no daemon serves %q: add the setting that enables these routes to site.start", unserved)
 	}
-}
-
-// registeredRoutes returns the routes in the programs' source, such as "GET /metrics".
-func registeredRoutes(t *testing.T) []string {
-	t.Helper()
-	source := programSource(t)
-	constants := map[string]string{}
-	for _, match := range pathConstant.FindAllStringSubmatch(source, -1) {
-		constants[match[1]] = match[2]
-	}
-	var routes []string
-	for _, match := range registeredRoute.FindAllStringSubmatch(source, -1) {
-		route := strings.TrimSuffix(match[1]+constants[match[2]], "{$}")
-		if route != "/" { // This pattern refuses all requests while a node waits for its seal key.
-			routes = append(routes, route)
-		}
-	}
-	slices.Sort(routes)
-	return slices.Compact(routes)
 }
 
 // neededRole returns the least role to which d serves route, or "" if it serves the route to neither of the clients.

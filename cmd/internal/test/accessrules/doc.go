@@ -1,3 +1,3 @@
-// Package accessrules tests the access rules from the outside: clients of all protocols talk to nodes and proxies that
-// run on a fake clock. The admin API and real certificates are tested in cmd/dc_server and cmd/dc_admin.
+// Package accessrules tests the access rules, passwords and limits through the real programs, with real certificates
+// and the admin API. The tests that need no program are in internal/access.
 package accessrules

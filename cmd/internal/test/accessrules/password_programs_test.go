@@ -15,9 +15,14 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
-	"github.com/distcache/distcache/internal/test/workload"
+)
+
+const (
+	noAuth      = "-NOAUTH"
+	newPassword = "a-new-" + secret + "-password-0123456789"
 )
 
 // writeOrdinaryCertificate writes cert.pem and key.pem for the host cache.test to dir, and returns the settings of a
@@ -46,9 +51,9 @@ func freeAddress(t *testing.T) string {
 	return at[0]
 }
 
-func dialTLS(t *testing.T, address string, config *tls.Config) (redisConn, error) {
+func dialTLS(t *testing.T, address string, config *tls.Config) (fronttest.RedisConn, error) {
 	nc := tls.Client(testutil.Dial(t, "tcp", address), config)
-	return redisConn{t, workload.NewConn(nc, testutil.Timeout)}, nc.HandshakeContext(t.Context())
+	return fronttest.NewRedisConn(t, nc, testutil.Timeout), nc.HandshakeContext(t.Context())
 }
 
 func TestPasswordCommand(t *testing.T) {
@@ -70,7 +75,7 @@ func TestPasswordCommand(t *testing.T) {
 	config.Certificates, config.GetClientCertificate = nil, nil
 	c, err := dialTLS(t, at, config)
 	testutil.OK(t, err)
-	c.must("AUTH shop "+password, "SELECT 1", "SET k v")
+	c.Must("AUTH shop "+password, "SELECT 1", "SET k v")
 	n.want("clients", 0, "-db 1")
 
 	for content, complaint := range map[string]string{
@@ -86,7 +91,7 @@ func TestPasswordCommand(t *testing.T) {
 
 	testutil.OK(t, os.WriteFile(file, []byte(newPassword+"\nalso-accept "+password+"\n"), 0o600))
 	n.want("access password shop "+file, 0, "shop has 2 passwords")
-	c.want("GET k", "v")
+	c.Want("GET k", "v")
 	shown := n.Log()
 	for _, command := range []string{"access list", "access list -json", "access list shop -json", "clients -json"} {
 		out, _ := n.run(command)
@@ -98,7 +103,7 @@ func TestPasswordCommand(t *testing.T) {
 	}
 
 	n.want("access remove shop", 0, "Removed its 2 passwords.")
-	expect(t, "connection", c.receive(), closed)
+	fronttest.Expect(t, "connection", c.Receive(), fronttest.Closed)
 	n.want("access remove shop", 1, "there is no rule")
 }
 
@@ -115,7 +120,7 @@ func TestCertificateOfThePasswordPort(t *testing.T) {
 	testutil.Until(t, func() error {
 		c, err := dialTLS(t, at, renewed)
 		if err == nil {
-			c.want("GET k", noAuth)
+			c.Want("GET k", noAuth)
 		}
 		return err
 	})
@@ -135,6 +140,6 @@ func TestStandaloneTLSWithAnOrdinaryCertificate(t *testing.T) {
 	testutil.OK(t, err)
 	c, err := dialTLS(t, at, config)
 	testutil.OK(t, err)
-	c.want("GET k", noAuth)
-	c.must("AUTH sesame", "SET k v")
+	c.Want("GET k", noAuth)
+	c.Must("AUTH sesame", "SET k v")
 }

@@ -1,28 +1,28 @@
 package accessrules
 
 import (
-	"bytes"
 	"crypto/tls"
 	"errors"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
-	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
+
+// secret is part of the keys, values and passwords that must not leak.
+const secret = "hush"
 
 // bin is the directory of the programs.
 var bin string
@@ -71,7 +71,7 @@ func (n *realNode) socket() string { return "UNIX:" + filepath.Join(n.Dir, "admi
 
 // run runs dc_admin, and returns its output and exit status. The arguments are as for the function words.
 func (n *realNode) run(args string) (string, int) {
-	cmd := exec.Command(filepath.Join(bin, "dc_admin"), words(args)...)
+	cmd := exec.Command(filepath.Join(bin, "dc_admin"), fronttest.Words(args)...)
 	cmd.Env = append(os.Environ(), "DC_ADMIN_CONNECT="+n.socket())
 	out, _ := cmd.CombinedOutput()
 	return string(out), cmd.ProcessState.ExitCode()
@@ -95,13 +95,13 @@ func (n *realNode) tls(name string) *tls.Config {
 }
 
 // connect opens a Redis connection to the given address, with the named certificate unless name is empty.
-func (n *realNode) connect(address, name string, commands ...string) redisConn {
+func (n *realNode) connect(address, name string, commands ...string) fronttest.RedisConn {
 	nc := testutil.Dial(n.t, "tcp", address)
 	if name != "" {
 		nc = tls.Client(nc, n.tls(name))
 	}
-	c := redisConn{n.t, workload.NewConn(nc, testutil.Timeout)}
-	c.must(commands...)
+	c := fronttest.NewRedisConn(n.t, nc, testutil.Timeout)
+	c.Must(commands...)
 	return c
 }
 
@@ -131,36 +131,6 @@ func (n *realNode) answer(name, route string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-// adminRoutes finds the routes of the admin API in the source.
-func adminRoutes(t *testing.T) (routes []string) {
-	var source []byte
-	for _, dir := range []string{"cmd/dc_server", "cmd/internal"} {
-		testutil.OK(t, filepath.WalkDir(testutil.SourcePath(dir), func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.IsDir() && d.Name() == "test" {
-				return fs.SkipDir
-			}
-			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
-				var text []byte
-				text, err = os.ReadFile(path)
-				source = append(source, text...)
-			}
-			return err
-		}))
-	}
-	for _, constant := range regexp.MustCompile(`const (\w+Path) = "(/.*")`).FindAllSubmatch(source, -1) {
-		source = bytes.ReplaceAll(source, append([]byte(`"+`), constant[1]...), constant[2])
-	}
-	for _, call := range regexp.MustCompile(`\.Handle(?:Func)?\("([^"]*)"`).FindAllSubmatch(source, -1) {
-		if string(call[1]) != "/" { // With this pattern, a node that waits for its seal key refuses all requests.
-			routes = append(routes, strings.TrimSuffix(string(call[1]), "{$}"))
-		}
-	}
-	if !slices.Contains(routes, "POST /v1/access") || len(routes) < 30 {
-		t.Fatalf("found only these routes: %q", routes)
-	}
-	return routes
-}
-
 func TestAdminRoutes(t *testing.T) {
 	// Monitors may use these routes, which return no key, value or channel name. All others need an administrator.
 	forMonitors := strings.Fields("/ /page.css /page.js /alive.svg /healthz /readyz /metrics /v1/figures " +
@@ -168,7 +138,7 @@ func TestAdminRoutes(t *testing.T) {
 	n := startRealNode(t)
 	n.mustRun("access allow blog -db 3")
 	n.connect(n.redis, "shop", "SELECT 1", "SET "+secret+" "+secret, "PUBLISH "+secret+" "+secret, "SUBSCRIBE "+secret)
-	routes := adminRoutes(t)
+	routes := testutil.AdminRoutes(t)
 	for _, route := range routes {
 		if status, _ := n.answer("blog", route); status != 0 {
 			t.Errorf("%s with a client certificate: status %d, want a failed handshake", route, status)
@@ -206,7 +176,7 @@ func TestAdminRoutes(t *testing.T) {
 			}
 		}
 	}
-	expect(t, "a blocked administrator's connection", ops.receive(), closed)
+	fronttest.Expect(t, "a blocked administrator's connection", ops.Receive(), fronttest.Closed)
 	n.mustRun("access block *")
 	n.want("access unblock *", 0, "no longer blocked") // The socket always works.
 }
@@ -217,14 +187,14 @@ func TestAccessCommand(t *testing.T) {
 	n.want("access", 0, "(default)   everything")
 	n.want("access allow blog* -db 3 -read-db 4,5 -channels blog:*", 0,
 		"blog* may use: -db 3 -channels blog: -read-db 4,5.")
-	for _, c := range []redisConn{blog, named} {
-		c.want("GET k", noPerm)
-		c.must("SELECT 3", "SET k v")
+	for _, c := range []fronttest.RedisConn{blog, named} {
+		c.Want("GET k", fronttest.NoPerm)
+		c.Must("SELECT 3", "SET k v")
 	}
-	unnamed.must("GET k")
+	unnamed.Must("GET k")
 	n.want("access default none", 0, n.unnamed+" on this node have no certificate and no name, so they may do nothing")
-	unnamed.want("GET k", noPerm)
-	n.connect(n.redis, "shop").want("GET k", noPerm)
+	unnamed.Want("GET k", fronttest.NoPerm)
+	n.connect(n.redis, "shop").Want("GET k", fronttest.NoPerm)
 	n.connect(n.redis, "ops", "GET k")
 	testutil.Eventually(t, "the node warns about the listener", func() bool {
 		return strings.Contains(n.Log(), "so they may do nothing; name them with -listener-name")
@@ -235,12 +205,12 @@ func TestAccessCommand(t *testing.T) {
 
 	n.want("access list blog-local", 0, "(from blog*)")
 	n.want("access allow blog-local -read-db 3", 0, "blog-local may use: -read-db 3.")
-	named.want("SET k v", noPerm)
+	named.Want("SET k v", fronttest.NoPerm)
 	n.want("access allow blog-local -all", 0, "The previous rule allowed: -read-db 3.")
 	n.want("access remove blog-local", 0, "(from blog*)")
 	n.want("access block blog", 0, "blog is blocked.")
-	expect(t, "a blocked client's connection", blog.receive(), closed)
-	named.want("GET k", "v")
+	fronttest.Expect(t, "a blocked client's connection", blog.Receive(), fronttest.Closed)
+	named.Want("GET k", "v")
 	n.want("access list -json", 0, `"blog*"`)
 
 	for args, text := range map[string]string{
@@ -254,7 +224,7 @@ func TestAccessCommand(t *testing.T) {
 	n.want("access remove x", 1, "there is no rule for x")
 	n.want("access unblock x", 1, "there is no block for x")
 	n.want("access reset -yes", 0, "no access rules")
-	n.connect(n.redis, "blog", "SELECT 3").want("GET k", "v")
+	n.connect(n.redis, "blog", "SELECT 3").Want("GET k", "v")
 }
 
 func TestListenerNameIsChecked(t *testing.T) {

@@ -1,4 +1,4 @@
-package access_test
+package optional_test
 
 import (
 	"context"
@@ -6,7 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/test/fronttest"
+	"github.com/distcache/distcache/internal/test/testsite"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -20,34 +22,35 @@ import (
 // These wrappers have no Unwrap, and load records with a context of their own. So the node cannot tell their requests
 // from the program's, and only a server that finds the node can enforce its rules.
 type (
-	embedsNode      struct{ *raftstore.Store }
-	embedsInterface struct{ backend }
+	detachedNode      struct{ *raftstore.Store }
+	detachedInterface struct{ backend }
 )
 
-func (w embedsNode) Load(_ context.Context, key []byte, value bool) (wire.Record, error) {
+func (w detachedNode) Load(_ context.Context, key []byte, value bool) (wire.Record, error) {
 	return w.Store.Load(context.Background(), key, value)
 }
 
-func (w embedsInterface) Load(_ context.Context, key []byte, value bool) (wire.Record, error) {
+func (w detachedInterface) Load(_ context.Context, key []byte, value bool) (wire.Record, error) {
 	return w.backend.Load(context.Background(), key, value)
 }
 
 func TestRulesHoldBehindEmbeddingWrappers(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s := newSite(t, 1)
+		s := testsite.Start(t, 1)
 		node := s.Leader().Store
-		var hosts []*host
-		for _, wrapper := range []store.Records{embedsNode{node}, &embedsNode{node}, embedsInterface{node},
-			&embedsInterface{embedsNode{node}}, unwrappable{embedsInterface{node}}} {
-			hosts = append(hosts, s.host(wrapper, nil))
+		wrappers := []store.Records{detachedNode{node}, &detachedNode{node}, detachedInterface{node},
+			&detachedInterface{detachedNode{node}}, unwrappable{detachedInterface{node}}}
+		for _, wrapper := range wrappers {
+			s.Host(wrapper, nil) // The servers start before there are rules.
 		}
-		s.change(func(p *access.Policy) { p.Rules, p.DefaultNone = standardRules(), true })
-		for _, h := range hosts {
-			shop, blog := &endpoint{s: s, host: h, name: "shop"}, &endpoint{s: s, host: h, name: "blog"}
-			shop.connect().want("SET k "+secret, "OK")
-			blog.connect().want("GET k", noPerm)
-			blog.raw().want(load("k"), wire.Denied)
-			shop.raw().want(load("k"), wire.OK)
+		s.SetStandardRules()
+		load := codec.AppendLoad(nil, []byte("k"), true)
+		for _, wrapper := range wrappers {
+			shop, blog := s.At("shop", wrapper), s.At("blog", wrapper)
+			shop.Connect().Want("SET k "+secret, "OK")
+			blog.Connect().Want("GET k", fronttest.NoPerm)
+			wantResponse(t, blog, codec.OpLoad, load, wire.Denied)
+			wantResponse(t, shop, codec.OpLoad, load, wire.OK)
 		}
 	})
 }
@@ -79,7 +82,8 @@ func startServers(s store.Records) (errs []error) {
 
 func TestServersRefuseWrapperThatHidesRules(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		ruled, open, memory := newRuledSite(t, 1).Leader().Store, newSite(t, 1).Leader().Store, store.NewMemory(0)
+		ruled, open := testsite.StartWithRules(t, 1).Leader().Store, testsite.Start(t, 1).Leader().Store
+		memory := store.NewMemory(0)
 		defer memory.Close()
 		cycle := &holder{Records: memory}
 		cycle.held = cycle
