@@ -15,7 +15,7 @@ const (
 	// A shortage entry costs a commit of its own. So the use must first exceed its goal by a hundredth, or by these
 	// amounts if they are smaller.
 	maxMemoryStep, maxDiskStep = 1024 * keymemory.PerKey, 4 << 20
-	// exhaustedPause is the pause between shortage entries that each evict all that may be evicted.
+	// exhaustedPause is the pause between shortage entries that each evict all that may be evicted, or nothing.
 	exhaustedPause = 100 * time.Millisecond
 	// bytesPerShortageEntry is the size of the operations for which one shortage entry is sure to make room.
 	bytesPerShortageEntry = 64 << 10
@@ -69,6 +69,15 @@ func (w diskWatch) relieveShortages() {
 type evictor struct {
 	isExhausted bool      // whether the resource is short, and too little may be evicted
 	exhaustedAt time.Time // when an entry last evicted all that it could
+
+	last   state.Shortage // the latest entry
+	lastAt time.Time      // when that entry was committed
+}
+
+// isFutile reports whether s repeats an entry that has just been committed. That entry has then evicted none of the
+// records that it named. Without a pause, the leader would commit it endlessly, even when the disks are tight.
+func (e *evictor) isFutile(s state.Shortage) bool {
+	return s.NamesSameVictims(e.last) && time.Since(e.lastAt) < exhaustedPause
 }
 
 // relieve commits the entries that plan returns, and reports whether more may be due. It commits enough entries to
@@ -77,12 +86,14 @@ func (e *evictor) relieve(plan planner, written int, evict func(entry.Header, []
 	for range 1 + written/bytesPerShortageEntry {
 		s, isShort := plan()
 		e.isExhausted = isShort && !s.Suffices
-		if s.Ops == nil || e.isExhausted && time.Since(e.exhaustedAt) < exhaustedPause {
+		isPaused := e.isExhausted && time.Since(e.exhaustedAt) < exhaustedPause
+		if s.Ops == nil || isPaused || e.isFutile(s) {
 			return false
 		}
 		if evict(s.Limits, s.Ops) != nil {
 			return false // This node has lost its leadership.
 		}
+		e.last, e.lastAt = s, time.Now()
 		if e.isExhausted {
 			e.exhaustedAt = time.Now()
 			return false

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"bytes"
+
 	"github.com/distcache/distcache/internal/data/dblimit"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
@@ -21,6 +23,20 @@ type Shortage struct {
 	Ops    []entry.Op   // Ops is nil if nothing can be evicted.
 	// Suffices is false if the entry cannot reach its limits, because too little may be evicted.
 	Suffices bool
+}
+
+// NamesSameVictims reports whether s and other have the same limits, and name the same versions of the same records.
+// It returns false if they name none, because TLS sessions are evicted without being named.
+func (s Shortage) NamesSameVictims(other Shortage) bool {
+	return s.Limits == other.Limits && len(s.victims()) > 0 && bytes.Equal(s.victims(), other.victims())
+}
+
+// victims returns the encoded names of the records that s evicts.
+func (s Shortage) victims() []byte {
+	if s.Ops == nil {
+		return nil
+	}
+	return s.Ops[len(s.Ops)-1].Data
 }
 
 // ShortageOfMemory plans the next entry that reduces the footprint towards goal. If hasLimit is true, the operator has
