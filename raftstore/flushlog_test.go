@@ -59,7 +59,7 @@ func TestFlushesOfAllProtocolsAreLogged(t *testing.T) {
 			nc, err := testutil.NetworkOf(t).Dial(t.Context(), l.Addr().String())
 			testutil.OK(t, err)
 			t.Cleanup(func() { nc.Close() })
-			return fronttest.Client{TB: t, Conn: nc}
+			return fronttest.Client{TB: t, Conn: testutil.LimitReads(t, nc)}
 		}
 		check := func(from net.Conn, db string) {
 			t.Helper()

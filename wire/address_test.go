@@ -118,7 +118,7 @@ func checkPingPong(t *testing.T, client, server net.Conn) {
 		if _, err := way[0].Write([]byte("ping")); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.ReadFull(way[1], b); err != nil || string(b) != "ping" {
+		if _, err := io.ReadFull(testutil.LimitReads(t, way[1]), b); err != nil || string(b) != "ping" {
 			t.Fatalf("%q, %v", b, err)
 		}
 	}

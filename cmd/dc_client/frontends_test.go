@@ -37,7 +37,7 @@ func connect(t *testing.T, p *process, network, message string) net.Conn {
 	c, err := net.Dial(network, at[0])
 	testutil.OK(t, err)
 	t.Cleanup(func() { c.Close() })
-	return c
+	return testutil.LimitReads(t, c)
 }
 
 // TestOtherProtocols checks that memcached, Redis and sessiond clients of two proxies share the data of one server.

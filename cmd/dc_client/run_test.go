@@ -258,7 +258,7 @@ func TestIdle(t *testing.T) {
 	nc, err := net.Dial("unix", dir+"/c")
 	testutil.OK(t, err)
 	defer nc.Close()
-	if _, err := nc.Read(make([]byte, 1)); err != io.EOF {
+	if _, err := testutil.Read(t, nc, make([]byte, 1)); err != io.EOF {
 		t.Errorf("reading: %v", err)
 	}
 }

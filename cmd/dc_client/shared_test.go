@@ -83,6 +83,7 @@ func (c *textClient) connected() bool {
 }
 
 func (c *textClient) exchange(request string) (answer, value string, err error) {
+	_ = c.conn.SetDeadline(time.Now().Add(testutil.Timeout)) // If this fails, so does the write.
 	if _, err := io.WriteString(c.conn, request); err != nil {
 		return "", "", err
 	}

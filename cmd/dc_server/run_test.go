@@ -53,7 +53,7 @@ func (p *process) dial() net.Conn {
 	c, err := net.Dial(network, p.clients[0])
 	testutil.OK(p.t, err)
 	p.t.Cleanup(func() { c.Close() })
-	return c
+	return testutil.LimitReads(p.t, c)
 }
 
 func wantResponse(t *testing.T, c net.Conn, op wire.Op, payload []byte, want string) {

@@ -125,7 +125,8 @@ func TestAdminOverTLS(t *testing.T) {
 		!strings.Contains(err.Error(), "refused our certificate") {
 		t.Errorf("a client at the admin listener: %v", err)
 	}
-	web := http.Client{Transport: &http.Transport{TLSClientConfig: clientTLS(t, dir, "watch").Config}}
+	web := http.Client{Timeout: testutil.Timeout,
+		Transport: &http.Transport{TLSClientConfig: clientTLS(t, dir, "watch").Config}}
 	for _, path := range []string{"/metrics", "/", "/v1/overview", "/v1/figures"} {
 		resp, err := web.Get("https://" + p.admins[0] + path)
 		if err != nil || resp.StatusCode != http.StatusOK {

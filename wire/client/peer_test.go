@@ -5,7 +5,9 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"time"
 
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -27,6 +29,8 @@ func newConnPair(t *testing.T, cfg ConnConfig) (*Conn, *peer) {
 
 func (p *peer) request() wire.Message {
 	p.t.Helper()
+	_ = p.nc.SetReadDeadline(time.Now().Add(testutil.Timeout)) // If this fails, so does the read.
+	defer p.nc.SetReadDeadline(time.Time{})
 	var m wire.Message
 	if err := p.r.Read(&m); err != nil {
 		p.t.Errorf("reading a request: %v", err)

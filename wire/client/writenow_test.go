@@ -29,7 +29,7 @@ func socketPair(t *testing.T) (*Conn, net.Conn) {
 	testutil.OK(t, a.(*net.UnixConn).SetWriteBuffer(4096))
 	c := NewConn(a, ConnConfig{MaxInFlight: 100})
 	t.Cleanup(func() { c.Close() })
-	return c, b
+	return c, testutil.LimitReads(t, b)
 }
 
 // TestWriteNowLeavesRest checks that when the kernel accepts only part of a non-blocking write, the remaining bytes are

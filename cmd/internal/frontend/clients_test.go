@@ -392,7 +392,7 @@ func (c stunnelClient) do(r request) response {
 	// the only sign that the server has read the preceding write.
 	send(1)
 	b := make([]byte, 1000)
-	n, err := nc.Read(b)
+	n, err := testutil.Read(c, nc, b)
 	testutil.OK(c, err)
 	l.Close()
 	<-ended

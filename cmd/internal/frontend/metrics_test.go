@@ -36,7 +36,7 @@ func TestLatencyIsPerRequest(t *testing.T) {
 			defer ours.Close()
 			go servers.redis.ServeConn(theirs)
 
-			client := fronttest.Client{TB: t, Conn: ours}
+			client := fronttest.Client{TB: t, Conn: testutil.LimitReads(t, ours)}
 			client.Send(request + "QUIT\r\n")
 			client.Rest()
 

@@ -62,7 +62,7 @@ func (p protectedServer) acceptsOnly(passwords ...string) {
 	ours, theirs := net.Pipe()
 	defer ours.Close()
 	go p.redis.ServeConn(theirs)
-	c := fronttest.Client{TB: p.t, Conn: ours}
+	c := fronttest.Client{TB: p.t, Conn: testutil.LimitReads(p.t, ours)}
 	for _, password := range []string{"a-secret", "b-secret", "c-secret", "a", ""} {
 		c.Send(fronttest.Command("AUTH", password))
 		if reply := c.Line(); (reply == "+OK") != slices.Contains(passwords, password) {

@@ -36,7 +36,7 @@ func serve(t *testing.T, handler http.Handler) map[string]string {
 
 func get(t *testing.T, network, at, path string) (int, error) {
 	t.Helper()
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
 			return d.DialContext(ctx, network, at)

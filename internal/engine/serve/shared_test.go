@@ -72,7 +72,7 @@ func (s *sharingServer) expect(name string) (call storeCall) {
 
 func (s *sharingServer) wantResponse(c net.Conn, want string) {
 	s.t.Helper()
-	if got, err := bufio.NewReader(c).ReadString('\n'); got != want+"\n" {
+	if got, err := bufio.NewReader(testutil.LimitReads(s.t, c)).ReadString('\n'); got != want+"\n" {
 		s.t.Errorf("got the response %q, %v, want %q", got, err, want)
 	}
 }

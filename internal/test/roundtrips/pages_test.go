@@ -36,7 +36,7 @@ func (s *site) connectRedis() (send func(commands ...string)) {
 	testutil.OK(s.t, err)
 	conn, err := testutil.NetworkOf(s.t).Dial(s.t.Context(), s.listen(front))
 	testutil.OK(s.t, err)
-	replies := bufio.NewReader(conn)
+	replies := bufio.NewReader(testutil.LimitReads(s.t, conn))
 	return func(commands ...string) {
 		for _, command := range commands {
 			fmt.Fprint(conn, command, "\r\nPING\r\n")

@@ -7,7 +7,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/wire"
 )
@@ -39,6 +41,8 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 		for range d.Ended { // wait until the daemon has exited
 		}
 	})
+	timer := time.AfterFunc(Timeout, func() { r.CloseWithError(os.ErrDeadlineExceeded) })
+	defer timer.Stop()
 	log := bufio.NewScanner(io.TeeReader(r, &d.Log))
 	for log.Scan() {
 		var line struct{ Msg, Address string }
@@ -51,6 +55,9 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 			return d
 		}
 	}
+	if log.Err() != nil {
+		t.Fatalf("the daemon did not log its start within %v:\n%s", Timeout, &d.Log)
+	}
 	t.Fatalf("the daemon did not start: %v", <-d.Ended)
 	return nil
 }
@@ -61,8 +68,12 @@ func (d *Daemon) Stop() error {
 	return <-d.Ended
 }
 
-// Exchange sends one request of the distcache protocol on nc, and returns the payload of the response.
+// Exchange sends one request of the distcache protocol on nc, and returns the payload of the response. It
+// sets the deadline of nc to [Timeout] from now.
 func Exchange(nc net.Conn, op wire.Op, payload []byte) ([]byte, error) {
+	if err := nc.SetDeadline(time.Now().Add(Timeout)); err != nil {
+		return nil, err
+	}
 	if _, err := nc.Write(wire.AppendMessage(nil, &wire.Message{UID: 1, Op: op, Payload: payload})); err != nil {
 		return nil, err
 	}
@@ -75,7 +86,7 @@ func Exchange(nc net.Conn, op wire.Op, payload []byte) ([]byte, error) {
 // the body.
 func Page(t testing.TB, network, at, path string) (int, string) {
 	t.Helper()
-	c := http.Client{Transport: &http.Transport{
+	c := http.Client{Timeout: Timeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, at)

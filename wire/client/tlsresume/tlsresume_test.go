@@ -58,7 +58,7 @@ func (b *browser) visit(t *testing.T, at string) (resumed bool, proto string) {
 	tr := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{ServerName: "test",
 		InsecureSkipVerify: true, MaxVersion: b.version, ClientSessionCache: b.cache}}
 	defer tr.CloseIdleConnections()
-	resp, err := (&http.Client{Transport: tr}).Get("https://" + at)
+	resp, err := (&http.Client{Transport: tr, Timeout: testutil.Timeout}).Get("https://" + at)
 	testutil.OK(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)

@@ -282,9 +282,10 @@ func (n *nameCollector) addRoutes(source, socket string) {
 		}
 		return err
 	}))
-	c := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}}
+	}
+	c := http.Client{Transport: &http.Transport{DialContext: dial}, Timeout: testutil.Timeout}
 	defer c.CloseIdleConnections()
 	for _, route := range candidates {
 		method, path, _ := strings.Cut(route, " ")

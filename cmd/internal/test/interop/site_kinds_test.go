@@ -52,7 +52,7 @@ func freeAddress(t *testing.T) string {
 
 // httpPages returns the three pages of an application in testdata/sites. A page's URL is base followed by its name.
 func httpPages(base string) []*sitePage {
-	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testutil.Timeout}
 	get := func(name string) func(context.Context) (string, error) {
 		return func(ctx context.Context) (string, error) {
 			request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+name, nil)
