@@ -67,3 +67,24 @@ func TestCheckStoreFits(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckWarnsOfASmallMember(t *testing.T) {
+	t.Setenv("GOGC", "") // With GOGC, there is no ballast.
+	const flags = "-memory-limit 64MiB"
+	own := parseWith(t, flags).KeyMemory
+	for name, c := range map[string]struct {
+		used, quorum int64
+		warns        bool
+	}{
+		"too small":                 {own + 1, 2 * own, true},
+		"smaller, but the keys fit": {own, 2 * own, false},
+		"equal and full":            {own * 11 / 10, own * 102 / 100, false},
+		"a cluster with -sessions":  {2 * own, 0, false},
+	} {
+		var status raftstore.Status
+		status.KeyMemory, status.KeyMemoryLimit = c.used, c.quorum
+		if log := checkAgainst(t, flags, status); strings.Contains(log, "too little memory") != c.warns {
+			t.Errorf("%s: got the log %q", name, log)
+		}
+	}
+}

@@ -26,6 +26,7 @@ func (o *options) checkRunningStore(ctx context.Context, log *slog.Logger) error
 		client.Close()
 		if err == nil {
 			warnOfUndecryptableData(status, log)
+			o.warnOfSmallMember(status, log)
 			return o.checkStoreFits(status, log)
 		}
 	}

@@ -166,6 +166,9 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 	if err := a.Keys.CheckCompatible(name, req.SealedBy); err != nil {
 		return nil, err
 	}
+	if err := a.CheckJoinerMemory(name, req.KeyMemory); err != nil {
+		return nil, err
+	}
 	for _, m := range a.Raft.Members() {
 		if m.Address == req.Address && m.ID.Name() != name {
 			return nil, errs.Refuse("the address %s belongs to node %s; if that node is gone, remove it first",

@@ -118,26 +118,42 @@ func TestFullMemoryRefusesOnlyNewKeys(t *testing.T) {
 	})
 }
 
-func TestMarginsOfFullMemoryAreBounded(t *testing.T) {
+// TestMarginsOfFullMemory fills the memory from database 1, and then lets each kind of key use its margin.
+func TestMarginsOfFullMemory(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s := testcluster.Start(t, 1, smallMemory).Leader().Store
+		const capacity = 10_000 * keymemory.PerKey
+		s := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.KeyMemory = capacity }).Leader().Store
 		wantPercent := func(what string, percent int64) {
 			t.Helper()
-			limit := keysThatFit * keymemory.PerKey * percent / 100
-			if got := s.Status().KeyMemory; got > limit+keymemory.PerKey || got < limit-keymemory.PerKey {
-				t.Errorf("%s stop at %d bytes, want %d", what, got, limit)
+			if got := (100*s.Status().KeyMemory + capacity/4) / capacity; got != percent {
+				t.Errorf("%s stop at %d%%, want %d%%", what, got, percent)
 			}
 		}
-		fillUp(t, s, 0, "bot")
+		testutil.OK(t, tryKeys(t, s, 1, strings.Repeat("x", 3000), 550)) // Long keys only make it quick.
+		fillUp(t, s, 1, "bot")
+		wantPercent("the bots", 100)
+		fillUp(t, s, 0, "login")
+		wantPercent("another database's logins", 103)
 		setLimit(t, s, 2, raftstore.Limit{Keep: true}) // A full store accepts a limit.
 		fillUp(t, s, 2, "job")
-		wantPercent("kept keys", keymemory.NeighborPercent)
+		wantPercent("kept keys", 105)
+
 		redis := rafttest.DialRedis(t, s)
-		for i := range keysThatFit / 10 {
-			redis.Send(fmt.Sprintf("SET lock%d x NX EX 30\r\n", i))
+		for _, ttl := range []string{"EX 30", "EX 600", "PX 86400000"} {
+			wantCode(t, redis, "SET page x "+ttl, "-OOM")
+			wantCode(t, redis, "SET lock x NX "+ttl, "+OK")
+			wantCode(t, redis, "DEL lock", ":1")
+		}
+		const flood = 200
+		for i := range flood {
+			redis.Send(fmt.Sprintf("SET page%d x NX EX 300\r\n", i))
+		}
+		for range flood {
 			redis.Line()
 		}
-		wantPercent("locks", keymemory.MaxPercent)
+		wantPercent("keys that pile up", 105)
+		wantCode(t, redis, "SET page x NX EX 300", "-OOM")
+		wantCode(t, redis, "SET lock x NX EX 30", "+OK")
 	})
 }
 
@@ -207,25 +223,99 @@ func TestEntriesInFlightCountTowardsMemory(t *testing.T) {
 	})
 }
 
-func TestSmallestMemberDecides(t *testing.T) {
+func largeMemory(cfg *raftstore.Config) { cfg.KeyMemory = 2 * keysThatFit * keymemory.PerKey }
+
+// manyKeys is a number of keys that fit in largeMemory, but not in smallMemory.
+const manyKeys = keysThatFit * 3 / 2
+
+func smallMemberWarning(n *testcluster.Node) string {
+	return testhook.Of(n.Store).Replica.SmallMemberWarning()
+}
+
+func TestSmallMemberCostsNoKey(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.KeyMemory = 1 << 30 })
-		leader, small := c.Leader(), c.Followers()[0]
+		c := testcluster.Start(t, 3, largeMemory, func(cfg *raftstore.Config) { cfg.MaxBytes = 1 << 30 })
+		large, small, third := c.Leader(), c.Followers()[0], c.Followers()[1]
 		smallMemory(&small.Config)
 		small.Restart()
-		testutil.Eventually(t, "the report arrives", func() bool {
-			return leader.Status().KeyMemoryNode == small.Config.Name
-		})
-		small.Stop() // It must be able to return.
-		time.Sleep(time.Minute)
+		time.Sleep(3 * time.Second)
+		if got := smallMemberWarning(large); got != "" {
+			t.Errorf("the keys fit, but the warning is %q", got)
+		}
+		testutil.OK(t, tryKeys(t, large.Store, 0, "login", manyKeys))
+		keys := manyKeys
+		wantNoLoss := func(when string) {
+			t.Helper()
+			time.Sleep(3 * time.Second)
+			testutil.OK(t, tryKeys(t, large.Store, 0, when, 1))
+			c.Agree()
+			if keys++; large.Len() != keys {
+				t.Errorf("%s: %d of %d keys are left", when, large.Len(), keys)
+			}
+			if got := smallMemberWarning(large); !strings.Contains(got, small.Config.Name+" has room for only") {
+				t.Errorf("%s: the warning is %q", when, got)
+			}
+		}
+		wantNoLoss("as a follower")
+		small.Stop()
+		wantNoLoss("while it is down")
+		small.Start()
+		testcluster.Eventually(t, func() error { return large.Transfer(rafttest.Ctx(t), small.Config.Name) })
+		wantNoLoss("as the leader")
+		third.Stop()
+		testutil.OK(t, large.RemoveNode(rafttest.Ctx(t), third.Config.Name))
+		wantNoLoss("as one of two voters")
+	})
+}
+
+func TestSmallQuorumDecides(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, largeMemory)
+		leader := c.Leader()
+		for _, n := range c.Followers() {
+			smallMemory(&n.Config)
+			n.Restart()
+			time.Sleep(3 * time.Second)
+		}
 		if stored := fillUp(t, leader.Store, 0, "bot"); stored != keysThatFit {
 			t.Errorf("%d keys were stored, want %d", stored, keysThatFit)
 		}
-		testutil.OK(t, leader.RemoveNode(rafttest.Ctx(t), small.Config.Name))
-		testutil.Eventually(t, "the removed member no longer counts", func() bool {
-			return tryKeys(t, leader.Store, 0, "new", 1) == nil
-		})
 	})
+}
+
+func TestJoinNeedsMemoryForTheKeys(t *testing.T) {
+	const large = 2 * keysThatFit * keymemory.PerKey
+	for name, tc := range map[string]struct {
+		keys      int
+		keyMemory int64
+		isRefused bool
+	}{
+		"a small node":                      {manyKeys, large / 2, true},
+		"a small node, and few keys":        {keysThatFit / 2, large / 2, false},
+		"an equal node, and a full cluster": {2*keysThatFit + 10, large * 98 / 100, false},
+		"a node without a limit":            {manyKeys, 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testutil.Bubble(t, func(t *testing.T) {
+				c := testcluster.Start(t, 1, largeMemory)
+				leader := c.Leader()
+				testutil.OK(t, tryKeys(t, leader.Store, 0, "login", tc.keys))
+				joiner := c.Add("n2", func(cfg *raftstore.Config) {
+					cfg.Peer, cfg.Join = testcluster.FreeAddress(t), []string{leader.Config.Peer}
+					cfg.KeyMemory = tc.keyMemory
+				})
+				joiner.Start()
+				if tc.isRefused {
+					testutil.Eventually(t, "the node says why it cannot join", func() bool {
+						return strings.Contains(joiner.Status().Reason, "n2 has too little memory")
+					})
+					joiner.Config.KeyMemory = large
+					joiner.Restart()
+				}
+				joiner.Voters("n1", "n2")
+			})
+		})
+	}
 }
 
 func TestOnlyCachesGiveWay(t *testing.T) { checkOnlyCachesGiveWay(t, false) }
@@ -261,6 +351,9 @@ func checkOnlyCachesGiveWay(t *testing.T, holdsLevel bool) {
 		status := follower.Status()
 		if got := database(follower.Store, logins).Keys; got != int64(stored) || stored < keysThatFit*7/10 {
 			t.Errorf("%d logins were acknowledged, and %d are stored", stored, got)
+		}
+		if got := database(follower.Store, cache); got.Keys != 0 || strings.Contains(got.Evicting, "lower limit") {
+			t.Errorf("the cache has %d keys left, and the advice is %q", got.Keys, got.Evicting)
 		}
 		if got := database(follower.Store, queue).Keys; got != 50 {
 			t.Errorf("%d of 50 jobs are left", got)
@@ -343,6 +436,36 @@ func TestOnlyCachesGiveWayOnATightDisk(t *testing.T) {
 	})
 }
 
+func TestSmallerDatabasesGoOnIntoTheDiskReserve(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const reserve, logins, cache = 8 << 20, 0, 1
+		var free atomic.Int64
+		free.Store(1 << 30)
+		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+			cfg.DiskReserve = reserve
+			rafttest.SetDiskSpace(cfg, func() (int64, int64) { return free.Load(), 1 << 30 })
+		})
+		s := c.Followers()[0].Store
+		leaveFree := func(bytes int64) {
+			free.Store(bytes)
+			time.Sleep(3 * time.Second)
+		}
+		testutil.OK(t, tryKeys(t, s, cache, "page", 100))
+		leaveFree(reserve / 2)
+		if err := tryKeys(t, s, cache, "another page", 1); err != store.ErrFull {
+			t.Errorf("the cache got %v", err)
+		}
+		testutil.OK(t, tryKeys(t, s, logins, "alice", 1))
+		if got := c.Leader().Status().DiskTrouble; !strings.Contains(got, "database 1 holds the most") {
+			t.Errorf("the warning is %q", got)
+		}
+		leaveFree(reserve / 5)
+		if err := tryKeys(t, s, logins, "bob", 1); err != store.ErrFull {
+			t.Errorf("in the lower half of the reserve, a login got %v", err)
+		}
+	})
+}
+
 func backUp(t *testing.T, s *raftstore.Store) []byte {
 	t.Helper()
 	var file bytes.Buffer
@@ -363,8 +486,8 @@ func wantRefusedRestore(t *testing.T, s *raftstore.Store, file []byte, reason st
 func TestRestoreRespectsTheCapacity(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		n := testcluster.Start(t, 1, smallMemory).Leader()
-		setLimit(t, n.Store, 0, raftstore.Limit{Keep: true}) // A kept database exceeds the capacity a little.
-		stored := fillUp(t, n.Store, 0, "login")
+		setLimit(t, n.Store, 2, raftstore.Limit{Keep: true}) // A kept database exceeds the capacity a little.
+		stored := fillUp(t, n.Store, 0, "login") + fillUp(t, n.Store, 2, "job")
 		file := backUp(t, n.Store)
 		_, err := n.Restore(rafttest.Ctx(t), bytes.NewReader(file), true)
 		if testutil.OK(t, err); n.Len() != stored {
@@ -390,6 +513,9 @@ func TestRestoreRespectsTheHardLimitOfEveryMember(t *testing.T) {
 		testutil.OK(t, tryKeys(t, leader.Store, 0, "login", 100))
 		file := backUp(t, leader.Store)
 		limitTo(100 * keymemory.PerKey)
+		if got := testhook.Of(leader.Store).Replica.QuorumHardLimit(); got.Node == small.Config.Name {
+			t.Errorf("one member decides the quorum's limit of %d bytes", got.Bytes)
+		}
 		wantRefusedRestore(t, leader.Store, file, small.Config.Name+" is too low for the cluster's keys and")
 		_, err := leader.FlushRecords(rafttest.Ctx(t))
 		testutil.OK(t, err)

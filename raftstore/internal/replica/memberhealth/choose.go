@@ -64,6 +64,20 @@ func (m *Members) Tight(self serverid.ID, members []raftnode.Member, now time.Ti
 	return anyTight && !raftnode.Majority(members, withRoom...)
 }
 
+// HasHalfReserve reports whether this node, self, and a quorum of reachable voters have at least half of their disk
+// reserves left.
+func (m *Members) HasHalfReserve(self serverid.ID, members []raftnode.Member, now time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var withRoom []serverid.ID
+	for _, member := range members {
+		if rep := m.reportOf(member.ID, self, now); rep.isRecent(now) && (!rep.Low || rep.HasHalfReserve) {
+			withRoom = append(withRoom, member.ID)
+		}
+	}
+	return slices.Contains(withRoom, self) && raftnode.Majority(members, withRoom...)
+}
+
 // reportOf returns the latest report of the member id, which may be this node, self. The caller must hold m.mu.
 func (m *Members) reportOf(id, self serverid.ID, now time.Time) report {
 	if id == self {
