@@ -51,7 +51,7 @@ func TestLikeRedis(t *testing.T) {
 	fronttest.Compare(t, "testdata/scripts.txt", "", theirs, func(t *testing.T, c *fronttest.Conversation) string {
 		r, db := script.New("7.0.15", 256<<20), &fakeRedis{records: map[string]string{}}
 		return runConversation(t, c, func(text string) string {
-			s, err := r.Load([]byte(text))
+			s, err := r.CompileScript([]byte(text))
 			if err != nil {
 				return "-ERR " + err.Error() + "\r\n"
 			}

@@ -21,7 +21,7 @@ func FuzzDecoders(f *testing.F) {
 	}
 	r := script.New("7.0.15", 64<<20)
 	r.SetLimits(lua.Limits{Steps: 100_000, Memory: 8 << 20})
-	s, err := r.Load([]byte(`redis.setresp(3)
+	s, err := r.CompileScript([]byte(`redis.setresp(3)
 		local all = {redis.pcall('x')}
 		for _, read in ipairs({cjson.decode, cmsgpack.unpack, function(s) return struct.unpack(ARGV[2], s) end}) do
 			all[#all+1] = {pcall(read, ARGV[1])}

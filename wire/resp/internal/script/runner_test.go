@@ -1,7 +1,6 @@
 package script_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,7 @@ import (
 // reply.
 func run(t testing.TB, r *script.Runner, text, reply string) string {
 	t.Helper()
-	s, err := r.Load([]byte(text))
+	s, err := r.CompileScript([]byte(text))
 	testutil.OK(t, err)
 	got, err := r.Run(t.Context(), s, &script.Call{
 		Do: func([][]byte, bool) ([]byte, error) { return []byte(reply), nil },
@@ -130,7 +129,7 @@ func TestBounds(t *testing.T) {
 		sparse + "cjson.encode_sparse_array(true) for i = 1, 1e4 do all[i] = t end return cjson.encode(all)",
 		sparse + "for i = 1, 1e4 do all[i] = t end return cmsgpack.pack(all)",
 	} {
-		s, err := r.Load([]byte(text))
+		s, err := r.CompileScript([]byte(text))
 		testutil.OK(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		big := "$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n"
@@ -155,7 +154,7 @@ func TestReserve(t *testing.T) {
 		"return pcall(string.rep, 'x', 7e6)": refused,
 		"return #('x'):rep(1e5)":             nil,
 	} {
-		s, err := r.Load([]byte(text))
+		s, err := r.CompileScript([]byte(text))
 		testutil.OK(t, err)
 		_, err = r.Run(t.Context(), s, &script.Call{Reserve: func(int) error { return refused }}, nil)
 		if !errors.Is(err, want) {
@@ -196,7 +195,7 @@ func TestKilled(t *testing.T) {
 	}
 	for _, text := range []string{"while true do redis.call('x') end", "while true do pcall(redis.call, 'x') end",
 		"while true do pcall(function() while true do redis.call('x') end end) end"} {
-		s, err := r.Load([]byte(text))
+		s, err := r.CompileScript([]byte(text))
 		testutil.OK(t, err)
 		_, err = r.Run(t.Context(), s, &script.Call{Do: func([][]byte, bool) ([]byte, error) {
 			r.Kill(false)
@@ -215,7 +214,7 @@ func TestKilled(t *testing.T) {
 // TestCommandFails checks that an error from Call.Do aborts the script, even if the script catches errors.
 func TestCommandFails(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
-	s, err := r.Load([]byte("while true do pcall(redis.call, 'x') redis.pcall('x') end"))
+	s, err := r.CompileScript([]byte("while true do pcall(redis.call, 'x') redis.pcall('x') end"))
 	testutil.OK(t, err)
 	why := errors.New("store unavailable")
 	_, err = r.Run(t.Context(), s, &script.Call{Do: func([][]byte, bool) ([]byte, error) { return nil, why }}, nil)
@@ -242,7 +241,7 @@ func TestFlags(t *testing.T) {
 			"user_script:2: unexpected symbol near '<eof>'",
 		"return '" + strings.Repeat("x", 64<<10) + "'": "a script has up to 65536 bytes here",
 	} {
-		s, err := r.Load([]byte(text))
+		s, err := r.CompileScript([]byte(text))
 		switch {
 		case err != nil && err.Error() != want:
 			t.Errorf("%.50q: got %v, want %v", text, err, want)
@@ -252,36 +251,10 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// TestCache checks that the script cache finds scripts by digest, evicts the least recently used scripts, and is
-// emptied by Flush.
-func TestCache(t *testing.T) {
-	r := script.New("7.0.15", 256<<20)
-	first, err := r.Load([]byte("return 0"))
-	testutil.OK(t, err)
-	if r.Find(strings.ToUpper(first.Sum)) != first {
-		t.Error("Find did not return the script for its uppercase digest")
-	}
-	filler := bytes.Repeat([]byte(" "), 32<<10)
-	for i := range 200 {
-		_, err := r.Load(append(fmt.Appendf(nil, "return %d", i+1), filler...))
-		testutil.OK(t, err)
-	}
-	if r.Find(first.Sum) != nil {
-		t.Error("the least recently used script was not evicted")
-	}
-	if n, size := r.Scripts(); n == 0 || n >= 200 || size > 1<<20 {
-		t.Errorf("cache holds %d scripts of %d bytes, want 1 to 199 scripts of at most 1 MiB", n, size)
-	}
-	r.Flush()
-	if n, size := r.Scripts(); n != 0 || size != 0 {
-		t.Errorf("after Flush, cache holds %d scripts of %d bytes, want none", n, size)
-	}
-}
-
 // BenchmarkLimiter measures a typical rate limiter script. Its commands receive a fixed reply, so no store is involved.
 func BenchmarkLimiter(b *testing.B) {
 	r := script.New("7.0.15", 256<<20)
-	s, err := r.Load([]byte(`local c = redis.call('INCR', KEYS[1])
+	s, err := r.CompileScript([]byte(`local c = redis.call('INCR', KEYS[1])
 		if tonumber(c) == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 		return c`))
 	testutil.OK(b, err)

@@ -16,7 +16,7 @@ import (
 // waiting to be scheduled.
 func TestLongScriptsYield(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
-	endless, err := r.Load([]byte("redis.call('started') while true do end"))
+	endless, err := r.CompileScript([]byte("redis.call('started') while true do end"))
 	testutil.OK(t, err)
 
 	ctx, cancel := context.WithCancel(t.Context())
