@@ -94,3 +94,30 @@ func TestQuotaStaysWithinItsLimitAndLeaksNothing(t *testing.T) {
 		t.Errorf("%d units and %d names remain", q.Used(), names)
 	}
 }
+
+func TestUnitsFollowARenamedHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var updated, given, taken Quota
+		e := make(holders, 10)
+		moves, a, b := e.new("a", "moves"), e.new("a", "a"), e.new("b", "b")
+		for _, q := range []*Quota{&updated, &given, &taken} {
+			q.Take(moves, 60, 100)
+			q.Take(a, 10, 100)
+		}
+		moves.Rename("b")
+		updated.Update(moves)
+		given.Give(moves, 20)
+		taken.Take(moves, 20, 100)
+		for q, want := range map[*Quota]int{&updated: 60, &given: 40, &taken: 80} {
+			ofA, _ := q.Held(a)
+			ofB, _ := q.Held(b)
+			if ofA != 10 || ofB != want || q.Used() != 10+want {
+				t.Errorf("the names hold %d and %d of %d units, want 10 and %d", ofA, ofB, q.Used(), want)
+			}
+		}
+		if taken.Claim(b, 20, 100) || !taken.Claim(a, 20, 100) {
+			t.Error("the new name does not give way to the first name")
+		}
+		e.want(t, "moves")
+	})
+}

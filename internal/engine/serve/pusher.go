@@ -103,12 +103,13 @@ func (p *pusher) shed() {
 	for c := range p.s.conns {
 		if n := c.pushes.backlog.Load(); n > 0 {
 			backlogs[c] = n
-			byName[c.holder.Name] += n
+			byName[c.holder.CurrentName()] += n
 		}
 	}
 	p.s.mu.Unlock()
 	largestFirst := func(a, b *Conn) int {
-		return cmp.Or(cmp.Compare(byName[b.holder.Name], byName[a.holder.Name]), cmp.Compare(backlogs[b], backlogs[a]))
+		ofA, ofB := byName[a.holder.CurrentName()], byName[b.holder.CurrentName()]
+		return cmp.Or(cmp.Compare(ofB, ofA), cmp.Compare(backlogs[b], backlogs[a]))
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(backlogs), largestFirst) {
 		if p.charge() {
