@@ -14,6 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/internal/base/poison"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
@@ -85,7 +86,9 @@ func (c *conn) handshake(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.s.cfg.DialTimeout)
 	defer cancel()
-	return tlsconf.Explain(t.HandshakeContext(ctx))
+	err := t.HandshakeContext(ctx)
+	rawconn.AckNow(c.client)
+	return tlsconf.Explain(err)
 }
 
 // connect dials the server within Config.DialTimeout and stores the connection in c.server.

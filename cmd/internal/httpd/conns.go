@@ -2,12 +2,14 @@ package httpd
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"strings"
 	"sync"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
@@ -130,8 +132,20 @@ type listener struct {
 
 func (l listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	if err == nil {
-		l.conns.add(c)
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	l.conns.add(c)
+	if secure, ok := c.(*tls.Conn); ok {
+		go acknowledgeHandshake(secure)
+	}
+	return c, nil
+}
+
+// acknowledgeHandshake calls [rawconn.AckNow] after the handshake of c, for which package http has no hook. That
+// package sets the deadline of the same handshake, reports its error, and then closes c.
+func acknowledgeHandshake(c *tls.Conn) {
+	if c.Handshake() == nil {
+		rawconn.AckNow(c)
+	}
 }
