@@ -161,7 +161,9 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 		tr.target = target
 		tr.broken = false
 		tr.keepTargetOpen(1)
-		cc.tracker.Store(tr)
+		if cc.tracker.Swap(tr) == nil {
+			cc.s.pubsub.trackers.add(cc, 1)
+		}
 	})
 	if err != nil {
 		memory.give(cc.conn.Budget(), scopesSize(scopes))
@@ -171,10 +173,11 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 }
 
 // keepTargetOpen calls [serve.Conn.KeepOpen] on the connection named by REDIRECT, if there is one, and
-// updates tr.redirects.
+// updates its count redirectedTo and tr.redirects.
 func (tr *tracker) keepTargetOpen(delta int) {
 	if tr.redirect != 0 {
 		tr.target.conn.KeepOpen(delta)
+		tr.target.redirectedTo.Add(int32(delta))
 		tr.redirects.Store(delta > 0)
 	}
 }
@@ -183,6 +186,7 @@ func (tr *tracker) keepTargetOpen(delta int) {
 func (cc *clientConn) stopTracking() {
 	if tr := cc.tracker.Swap(nil); tr != nil {
 		cc.s.tracking.leave(tr)
+		cc.s.pubsub.trackers.add(cc, -1)
 		tr.keepTargetOpen(-1)
 		cc.s.pubsub.memory.give(cc.conn.Budget(), scopesSize(tr.scopes))
 		cc.caching = false

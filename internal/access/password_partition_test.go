@@ -1,0 +1,77 @@
+package access_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/raftstore"
+)
+
+// A stallingNetwork delays the traffic to some peer addresses, without closing the connections.
+type stallingNetwork struct {
+	raftstore.Network
+	// isStalled reports whether the connections that the node has dialed to address must wait.
+	isStalled func(address string) bool
+}
+
+func (n stallingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	nc, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return stallingConn{nc, func() bool { return n.isStalled(address) }}, nil
+}
+
+type stallingConn struct {
+	net.Conn
+	isStalled func() bool
+}
+
+func (c stallingConn) Write(b []byte) (int, error) {
+	for c.isStalled() {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return c.Conn.Write(b)
+}
+
+// TestRemovedPasswordAtACutOffFollower removes a password while a follower is cut off. The follower's requests then
+// reach the leader before the Raft log reaches the follower.
+func TestRemovedPasswordAtACutOffFollower(t *testing.T) {
+	eachPasswordRoute(t, func(t *testing.T, via route) {
+		var cutFrom, cutTo atomic.Value // the peer address of the follower, or ""
+		s := newRuledSite(t, 3, func(cfg *raftstore.Config) {
+			own := cfg.Peer
+			cfg.Heartbeat = 8 * time.Second
+			cfg.Network = stallingNetwork{cfg.Network, func(to string) bool {
+				return cutFrom.Load() == own || cutTo.Load() == to
+			}}
+		})
+		defer cutTo.Store("")
+		defer cutFrom.Store("")
+		leader, follower := s.Leader(), s.Followers()[0]
+		e := via(s, "shop", follower)
+		s.setPasswords("shop", newPassword, passwordOf("shop"))
+		const script = "EVAL redis.call('SET',ARGV[1],1)~return~redis.call('GET','k') 0 "
+		scripted, pipelined := e.connect("SELECT 1", script+"before"), e.connect("SELECT 1")
+
+		cutFrom.Store(follower.Config.Peer)
+		cutTo.Store(follower.Config.Peer)
+		s.setPasswords("shop", newPassword)
+		root := s.direct("root", leader).connect("SELECT 1", "SET k "+secret)
+		scripted.send(script + "by-script")
+		pipelined.send("GET k", "SET by-pipeline 1")
+		time.Sleep(50 * time.Millisecond)
+		cutFrom.Store("")
+		time.Sleep(time.Second)
+		cutTo.Store("")
+		if replies := fmt.Sprint(scripted.receive(), pipelined.receive()); strings.Contains(replies, secret) {
+			t.Errorf("the removed password has read a new value: %s", replies)
+		}
+		root.want("KEYS by-*", "[]")
+	})
+}
