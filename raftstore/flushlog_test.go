@@ -61,9 +61,9 @@ func TestFlushesOfAllProtocolsAreLogged(t *testing.T) {
 			t.Cleanup(func() { nc.Close() })
 			return fronttest.Client{TB: t, Conn: testutil.LimitReads(t, nc)}
 		}
-		check := func(from net.Conn, db string) {
+		check := func(from net.Conn, flushed string) {
 			t.Helper()
-			want := []string{"db=" + db + ` by="a client at ` + from.LocalAddr().String() + `"`}
+			want := []string{flushed + ` by="a client at ` + from.LocalAddr().String() + `"`}
 			if got := newFlushes(); !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
@@ -72,32 +72,30 @@ func TestFlushesOfAllProtocolsAreLogged(t *testing.T) {
 		r := connect(redis)
 		r.Send("SELECT 3\r\nSET k v\r\nFLUSHDB\r\n")
 		r.Want("+OK\r\n+OK\r\n+OK\r\n")
-		check(r.Conn, "3")
+		check(r.Conn, "db=3")
 		r.Send(fronttest.Command("EVAL", "redis.call('flushdb')", "0"))
 		r.Want("$-1\r\n")
-		check(r.Conn, "3")
+		check(r.Conn, "db=3")
 
 		m := connect(memcached)
 		m.Send("flush_all\r\n")
 		m.Want("OK\r\n")
-		check(m.Conn, "0")
+		check(m.Conn, "db=0")
 
 		nc := connect(own).Conn
 		direct, err := client.New("IP:1", client.WithDialer(func(context.Context) (net.Conn, error) { return nc, nil }))
 		testutil.OK(t, err)
 		defer direct.Close()
 		testutil.OK(t, direct.Clear(t.Context()))
-		check(nc, "0")
+		check(nc, "db=0")
 		parts := []wire.Part{{Do: wire.DoStore, Key: []byte("k")}, {Do: wire.DoEmpty, DB: 5}}
 		_, err = direct.Commit(t.Context(), parts)
 		testutil.OK(t, err)
-		check(nc, "5")
+		check(nc, "db=5")
 
 		r.Send("FLUSHALL\r\n")
 		r.Want("+OK\r\n")
-		if got := newFlushes(); len(got) != wire.Databases {
-			t.Errorf("FLUSHALL has logged %q, want a message per database", got)
-		}
+		check(r.Conn, "databases=0-63")
 	})
 }
 

@@ -85,8 +85,8 @@ func TestFlushOfDatabasesRefusesUnclearRequests(t *testing.T) {
 		"flush records -db 1":        "deletes all records of database 1: add -yes",
 		"flush records -db= -yes":    "-db",
 		"flush records -db , -yes":   "-db",
-		"flush records -db 1,x -yes": "from 0 to 15",
-		"flush records -db 16 -yes":  "from 0 to 15",
+		"flush records -db 1,x -yes": "from 0 to 63",
+		"flush records -db 64 -yes":  "from 0 to 63",
 	} {
 		code, _, notes := runWithStatus(t, strings.Fields(args)...)
 		if code != 2 || !strings.Contains(notes, want) || len(remaining()) != 4 {

@@ -213,7 +213,7 @@ func (o clusterView) lines(width int) []string {
 		}
 	}
 	isClusterLimited := o.Usage != nil && (o.Usage.MaxItems != 0 || o.Usage.MaxBytes != 0)
-	databases := databaseTable(o.Databases, isClusterLimited, width)
+	databases := shortDatabaseTable(o.Databases, isClusterLimited, width)
 	return appendSections(lines, problemLines(o.Problems, width), work, databases,
 		slowestTable(o.Slowest, width, nameWidth(o.Overview)))
 }

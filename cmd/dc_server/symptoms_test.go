@@ -112,11 +112,11 @@ func TestIgnoredRefusalOfSelectCausesWarning(t *testing.T) {
 	p := startObserved(t, "-redis", "IP:127.0.0.1:0")
 	send := func(commands string) { p.sendRepeatedly("Redis", strings.ReplaceAll(commands, "; ", "\r\n"), 1) }
 	for _, harmless := range []string{
-		"SELECT 15; DBSIZE; SELECT 16; DBSIZE; INFO keyspace; PING",
-		"SELECT 16; SELECT 0; GET a",
-		"SELECT 16; RESET; GET a",
-		"SELECT 16; MULTI; SELECT 1; EXEC; GET a",
-		"SELECT 16; PUBLISH news hello",
+		"SELECT 63; DBSIZE; SELECT 64; DBSIZE; INFO keyspace; PING",
+		"SELECT 64; SELECT 0; GET a",
+		"SELECT 64; RESET; GET a",
+		"SELECT 64; MULTI; SELECT 1; EXEC; GET a",
+		"SELECT 64; PUBLISH news hello",
 		`EVAL "redis.pcall('select', 16)" 0; GET a`,
 	} {
 		send(harmless)

@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"strings"
 )
 
@@ -34,4 +35,12 @@ func (c *Client) describe() string {
 		return name + " on a Unix socket"
 	}
 	return name + " at " + c.remote.String()
+}
+
+// describeMachine is like describe, but leaves out the port, which differs among a client's connections.
+func (c *Client) describeMachine() string {
+	if from, ok := c.remote.(*net.TCPAddr); ok {
+		return cmp.Or(c.Name(), "a client") + " at " + from.IP.String()
+	}
+	return c.describe()
 }

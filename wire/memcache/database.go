@@ -8,6 +8,7 @@ import (
 	"github.com/distcache/distcache/internal/engine/keyspace"
 	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/internal/monitoring/symptom"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -19,9 +20,10 @@ import (
 
 // ServeDatabase is like [Server.Serve], but the clients of l use the database db instead of database 0. Their flush_all
 // empties only that database. If the store has no such database, ServeDatabase closes l and returns an error. A
-// [store.Keyspace] has [wire.Databases] databases, and any other store has only database 0.
+// store that is not a [store.Keyspace] has only database 0. While a cluster lacks a database above 15, requests fail.
 func (s *Server) ServeDatabase(l net.Listener, db uint8) error {
-	if db >= wire.Databases || db != 0 && s.store.Keyspace == nil {
+	isMissing := db != 0 && s.store.Keyspace == nil || codec.IsHighDB(db) && s.store.Databases == nil
+	if db >= wire.Databases || isMissing {
 		l.Close()
 		return fmt.Errorf("memcache: the store has no database %d", db)
 	}
@@ -91,10 +93,13 @@ func (h *handler) getNow(o *op) bool {
 	return true
 }
 
-// reportMissingDatabase tells the operator that the command has failed because a custom store does not have the
-// client's database. The client sees only a temporary failure.
+// reportMissingDatabase tells the operator that the command has failed because the store does not have the client's
+// database. The client sees only a temporary failure.
 func (o *op) reportMissingDatabase() {
-	o.s.refusalLog.WarnOf("database", "memcached command refused, because the custom store has only database 0; "+
-		"implement store.Keyspace", "database", o.db)
+	cause := "the custom store has only database 0; implement store.Keyspace"
+	if codec.IsHighDB(o.db) {
+		cause = "the databases above 15 need cluster level 17; upgrade all nodes and proxies, and remove -hold-level"
+	}
+	o.s.refusalLog.WarnOf("database", "memcached command refused, because "+cause, "database", o.db)
 	o.conn.AddSymptom(symptom.Symptom{Cause: symptom.NotYet, Command: o.command.String()}, 1)
 }

@@ -1,8 +1,11 @@
 package store
 
 import (
+	"context"
+
 	"github.com/distcache/distcache/internal/base/extension"
 	"github.com/distcache/distcache/internal/monitoring/inspect"
+	"github.com/distcache/distcache/wire"
 )
 
 // A memoryExtension has the methods of a Memory that only this module's servers and programs call. They are not public,
@@ -16,3 +19,6 @@ var (
 	_ inspect.Inspector       = memoryExtension{}
 	_ inspect.ExpiringCounter = memoryExtension{}
 )
+
+// CountDatabases implements optional.DatabaseCounter.
+func (memoryExtension) CountDatabases(context.Context) (int, error) { return wire.Databases, nil }

@@ -23,7 +23,7 @@ func TestFlushNeedsADatabase(t *testing.T) {
 	defer s.Shutdown(t.Context())
 	client := NewClient(testutil.At(t, l).Dial)
 	defer client.Close()
-	for _, body := range []string{`{}`, `{"db":null}`, `{"db":16}`, `{"db":256}`, `{"db":-1}`} {
+	for _, body := range []string{`{}`, `{"db":null}`, `{"db":64}`, `{"db":256}`, `{"db":-1}`} {
 		response, err := client.send(t.Context(), http.MethodPost, flushDatabasePath, strings.NewReader(body))
 		testutil.OK(t, err)
 		response.Body.Close()

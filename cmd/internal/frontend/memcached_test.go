@@ -54,12 +54,12 @@ func TestMemcachedDBSources(t *testing.T) {
 
 func TestBadMemcachedDB(t *testing.T) {
 	for value, want := range map[string]string{
-		"":                `with N from 0 to 15, not ""`,
-		"16":              `with N from 0 to 15, not "16"`,
-		"-1":              `with N from 0 to 15, not "-1"`,
-		"h:1=256":         `with N from 0 to 15, not "h:1=256"`,
-		"h:1":             `with N from 0 to 15, not "h:1"`,
-		"h:1=":            `with N from 0 to 15, not "h:1="`,
+		"":                `with N from 0 to 63, not ""`,
+		"64":              `with N from 0 to 63, not "64"`,
+		"-1":              `with N from 0 to 63, not "-1"`,
+		"h:1=256":         `with N from 0 to 63, not "h:1=256"`,
+		"h:1":             `with N from 0 to 63, not "h:1"`,
+		"h:1=":            `with N from 0 to 63, not "h:1="`,
 		"=1":              `address ""`,
 		"11211=1":         `address "11211"`,
 		"1,2":             "1 and 2 both lack an address",

@@ -39,6 +39,7 @@ func job(i int) string { return fmt.Sprintf("%0*d", jobSize, i) }
 // backlogRound checks that a queue with a large backlog delivers each job exactly once. Two consumers run a script that
 // moves jobs from the queue to an archive, while readers check that every job is in exactly one of the two collections.
 func backlogRound(c *client) bool {
+	c.db = c.pagedDatabase()
 	queue := c.key + ":queue"
 	done := c.key + ":done"
 	a := archives[c.rng.IntN(len(archives))]

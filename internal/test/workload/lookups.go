@@ -27,6 +27,7 @@ return values`
 // lookupsRound checks transactions that use many pages of a large hash, one command at a time. Writers increment a
 // counter together with its copies in the hash. Every transaction must see the same current value in all of them.
 func lookupsRound(c *client) bool {
+	c.db = c.pagedDatabase()
 	counter, hash := c.key+":counter", c.key+":hash"
 	fill := command{"HSET", hash}
 	increment := []command{{"INCR", counter}}

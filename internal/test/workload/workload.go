@@ -180,6 +180,13 @@ type client struct {
 
 func (c *client) anywhere() Endpoint { return c.Endpoints[c.rng.IntN(len(c.Endpoints))] }
 
+// pagedDatabase picks the database for a round with large collections. The encodings of databases and their pages
+// change at 16 and 32, so it picks from both sides of these numbers.
+func (c *client) pagedDatabase() int {
+	databases := []int{0, 15, 16, 31, 32, 63}
+	return databases[c.rng.IntN(len(databases))]
+}
+
 // nearby picks the server for a request: c.home half of the time, and otherwise a random one. Favoring one server makes
 // concurrent requests meet there.
 func (c *client) nearby() Endpoint {

@@ -107,7 +107,7 @@
 // # Counters that wrap or end
 //
 //   - Generation numbers have 16 bits. They wrap after 65,534 flushes of a database, which is 45 days at one per
-//     minute. A database with large collections takes two numbers per flush, and a restore takes up to 33. Numbers in
+//     minute. A database with large collections takes two numbers per flush, and a restore takes up to 129. Numbers in
 //     use are skipped, and an entry may have to wait for the sweep (wraparound.go).
 //   - Record versions have 48 bits. They follow the clock until 2109, and then count only writes (space.go).
 //   - Key rings have numbers of 8 bits (keyrings.go), so a node tells 254 rings apart between two restarts. It still

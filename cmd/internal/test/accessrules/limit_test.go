@@ -30,7 +30,7 @@ func TestLimitCommand(t *testing.T) {
 	for _, command := range []string{"limit 0 -keep", "limit list"} {
 		n.want(command, 0, "warning: database 0 is kept but has no limit of its own")
 	}
-	for _, args := range []string{"16 -keep", "1", "1 2 -keep", "-keep", "list -keep", "remove", "remove 1 -keep",
+	for _, args := range []string{"64 -keep", "1", "1 2 -keep", "-keep", "list -keep", "remove", "remove 1 -keep",
 		"one -keep", "1 -max-keys -1", "1 -max-bytes much"} {
 		n.want("limit "+args, 2, "")
 	}

@@ -216,7 +216,7 @@ func TestAccessCommand(t *testing.T) {
 	for args, text := range map[string]string{
 		"alow x": "unknown action", "allow x": "needs at least one of", "allow -db 1": "needs the name",
 		"allow a b -db 1": "takes one name", "allow a~b -db 1": "a b", "allow a*b -db 1": "a*b",
-		"allow x -db 16": "from 0 to 15", "block x -db 1": "applies only to access allow",
+		"allow x -db 64": "from 0 to 63", "block x -db 1": "applies only to access allow",
 		"default some": "all or none", "reset": "-yes",
 	} {
 		n.want("access "+args, 2, text)

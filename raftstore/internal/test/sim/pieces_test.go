@@ -13,7 +13,7 @@ import (
 )
 
 // simPieces names the records that piecesClient keeps equal. No other client uses their databases.
-var simPieces = []store.Name{{DB: 13, Key: "a"}, {DB: 14, Key: "b"}, {DB: 13, Key: "c"}}
+var simPieces = []store.Name{{DB: 13, Key: "a"}, {DB: 46, Key: "b"}, {DB: 13, Key: "c"}}
 
 // piecesClient stores the same number in all of simPieces with staged transactions, until ctx is done. Its pieces are
 // tiny, so that they fit the shortest Raft logs, and it holds them long enough to meet restarts and snapshots. It

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
@@ -50,7 +51,23 @@ func SizeOf(args [][]byte) (size int) {
 	return size
 }
 
-// ParseDB parses a database number, and returns an error reply if it is invalid or out of range.
+// NoSuchDB is the reply to a database number that is out of range.
+const NoSuchDB = reply.Static("-ERR DB index is out of range\r\n")
+
+// ParseDB is like the function [ParseDB], but also refuses a database that the store lacks.
+func (c *Call) ParseDB(arg []byte) (uint8, error) {
+	db, err := ParseDB(arg)
+	if err != nil || !codec.IsHighDB(db) {
+		return db, err
+	}
+	n, err := c.Tx.Databases()
+	if err == nil && int(db) >= n {
+		return 0, NoSuchDB
+	}
+	return db, err
+}
+
+// ParseDB parses a database number, and returns an error reply if it is invalid, or if no store has that database.
 func ParseDB(arg []byte) (uint8, error) {
 	switch n, isNumber := ParseInt(arg); {
 	case !isNumber:
@@ -58,7 +75,7 @@ func ParseDB(arg []byte) (uint8, error) {
 	case int64(int32(n)) != n:
 		return 0, reply.Static("-ERR value is out of range, value must between -2147483648 and 2147483647\r\n")
 	case n < 0 || n >= wire.Databases:
-		return 0, reply.Static("-ERR DB index is out of range\r\n")
+		return 0, NoSuchDB
 	default:
 		return uint8(n), nil
 	}
