@@ -73,8 +73,12 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("sessions_bytes", "Size of the ids and data of all sessions and records.", float64(s.Bytes))
 	out.Gauge("sessions_bytes_limit", "Maximum total size of ids and data, or 0 for no limit.", float64(s.MaxBytes))
 	out.Gauge("key_memory_bytes", "Estimated memory that the keys take.", float64(s.KeyMemory))
-	out.Gauge("key_memory_bytes_limit", "Memory for keys on the smallest member, at which new keys are refused, or 0 "+
+	out.Gauge("key_memory_bytes_limit", "Memory for keys that a quorum has, at which new keys are refused, or 0 "+
 		"with -sessions.", float64(s.KeyMemoryLimit))
+	out.Gauge("key_memory_largest_bytes", "Estimated memory of the database that takes the most, which is refused "+
+		"first.", float64(s.KeyMemoryDBBytes), "db", strconv.Itoa(int(s.KeyMemoryDB)))
+	out.Bool("key_memory_small_member", "1 if a member has less memory than a quorum, and the keys nearly fill it.",
+		s.KeyMemorySmall != "")
 	out.Counter("key_memory_refused_total", "Writes that this node, as the leader, refused because no more keys fit "+
 		"in memory.", float64(s.KeyMemoryRefused))
 	out.Gauge("log_file_bytes", "Size of the Raft log on disk.", float64(s.LogSize))
