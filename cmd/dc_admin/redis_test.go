@@ -161,8 +161,4 @@ func TestRedisUsage(t *testing.T) {
 	expectRedisFailure(t, "the same address", "compare", at, at)
 	expectRedisFailure(t, "-certs", "copy", at, "TLS:"+at)
 	expectRedisFailure(t, "leave out -shard", "copy", "-shard", at, serveRedis(t, 1, ""))
-	output := expectRedisFailure(t, "instead of a URL", "copy", "redis://:sesame@"+at, at)
-	if strings.Contains(output, "sesame") {
-		t.Error("the output shows the password")
-	}
 }

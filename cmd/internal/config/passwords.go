@@ -4,38 +4,55 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/base/textfile"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
-// AlsoAccept starts each line of a password file that adds a password to the one on the first line.
-const AlsoAccept = "also-accept"
-
-// ReadPasswords returns the passwords in the file at path, which must be private to root or to user. current
-// holds the passwords in force, which reveal a file that was cut off inside one of them.
-func ReadPasswords(path string, user int, current []string) ([]string, error) {
+// ReadPasswords reads the password file at path, which must be private to root or to user.
+func ReadPasswords(path string, user int) (textfile.PasswordFile, error) {
 	err := tlsconf.CheckPrivate(path, "a password", user)
-	// The user may have given the password itself in place of a path. Leave the file name out of the error, so that the
-	// password is not printed.
-	if dir := filepath.Dir(path); errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") {
-		return nil, errors.New("no such file: the flag takes the path of a file that contains the password")
+	dir := filepath.Dir(path)
+	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/" || ResemblesPassword(path)) {
+		return textfile.PasswordFile{}, ErrNoPasswordFile
 	} else if err != nil {
-		return nil, err
+		return textfile.PasswordFile{}, err
 	}
-	secrets, err := textfile.Secrets(path, "password", AlsoAccept)
+	file, err := textfile.ReadPasswords(path)
 	if err != nil {
-		return nil, tlsconf.ExplainOpenError(err, path, user)
+		return file, tlsconf.ExplainOpenError(err, path, user)
 	}
-	if len(secrets) > access.MaxPasswords {
-		return nil, fmt.Errorf("%s has %d passwords; the maximum is %d", path, len(secrets), access.MaxPasswords)
+	return file, nil
+}
+
+// ErrNoPasswordFile reports a missing password file without its name, which may be the password itself.
+var ErrNoPasswordFile = errors.New("no such file: give the path of a file that contains the password")
+
+// ResemblesPassword reports whether path, which names no file, may be a password that was given in place of its file.
+func ResemblesPassword(path string) bool {
+	dir := filepath.Dir(path)
+	if _, err := os.Stat(dir); err == nil && dir != "." && dir != "/" {
+		return false
+	}
+	isPlainName := !strings.ContainsFunc(path, unicode.IsDigit) && path == strings.ToLower(path)
+	hasExtension := len(filepath.Ext(path)) > 1 && len(filepath.Ext(path)) <= len(".password")
+	return !isPlainName && !hasExtension && !strings.HasPrefix(path, "./")
+}
+
+// PasswordsIn returns the passwords of file, which was read from path, unless they are too many or too long. current
+// holds the passwords in force, which reveal a file that was cut off inside one of them.
+func PasswordsIn(file textfile.PasswordFile, path string, current []string) ([]string, error) {
+	if n := len(file.Passwords); n > access.MaxPasswords {
+		return nil, fmt.Errorf("%s has %d passwords; the maximum is %d", path, n, access.MaxPasswords)
 	}
 	var passwords []string
-	for _, secret := range secrets {
+	for _, secret := range file.Passwords {
 		if len(secret.Text) > access.MaxPassword {
 			return nil, fmt.Errorf("%s:%d: the password is %d bytes long; the maximum is %d", path, secret.Line,
 				len(secret.Text), access.MaxPassword)

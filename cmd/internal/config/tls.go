@@ -245,11 +245,16 @@ func (t *TLS) ConfigureDialing(addresses []wire.Address) {
 		if !a.Secure() {
 			continue
 		}
-		config := t.source.Client(tlsconf.ClientOptions{
-			MinVersion: t.version(),
-			Host:       cmp.Or(t.server, a.Host()),
-			Roles:      []tlsconf.Role{tlsconf.Node, tlsconf.Client},
-		})
+		config := t.source.Client(t.ClientOptions(a))
 		addresses[i] = a.WithTLS(&wire.TLS{Config: config, Explain: tlsconf.Explain, Connected: t.source.Track})
+	}
+}
+
+// ClientOptions returns what the flags demand of the node or proxy at the address a.
+func (t *TLS) ClientOptions(a wire.Address) tlsconf.ClientOptions {
+	return tlsconf.ClientOptions{
+		MinVersion: t.version(),
+		Host:       cmp.Or(t.server, a.Host()),
+		Roles:      []tlsconf.Role{tlsconf.Node, tlsconf.Client},
 	}
 }
