@@ -85,6 +85,9 @@ func recoverNode(ctx context.Context, c *call) error {
 	case err != nil:
 		return explainOfflineError(err, c.data)
 	}
+	if found.Done {
+		defer c.warnOfRecoveredPasswords(found)
+	}
 	if c.json {
 		if err := c.printJSON(found); err != nil || found.Done {
 			return err
@@ -99,6 +102,17 @@ func recoverNode(ctx context.Context, c *call) error {
 	return c.printSuccess("%s", describeRecovery(found))
 }
 
+// warnOfRecoveredPasswords tells the operator that the node may have missed a change of passwords.
+func (c *call) warnOfRecoveredPasswords(r offline.Recovery) {
+	asOf := "this node's last log entry, of " + formatBackupTime(r.Time)
+	switch {
+	case r.RulesUnread:
+		c.warnOfOldPasswords("any passwords that \""+program+" access list\" shows", asOf)
+	case len(r.Passwords) > 0:
+		c.warnOfOldPasswords(passwordsOf(r.Passwords), asOf)
+	}
+}
+
 // describeDryRun returns the output of "recover" without -yes: the data that the node has, and what a recovery would
 // lose.
 func describeDryRun(r offline.Recovery) string {
@@ -109,6 +123,9 @@ func describeDryRun(r offline.Recovery) string {
 		formatTimeAgo(r.Time))
 	text += "Writes acknowledged after that entry will be lost: sessions added later will be missing, and\nsessions " +
 		"removed later will reappear until they expire."
+	if len(r.Passwords) > 0 {
+		text += "\nLater changes to " + sanitize(passwordsOf(r.Passwords)) + " will be lost too."
+	}
 	if r.Removed {
 		text += "\nThe node was removed from its cluster: make sure that the other nodes are no longer running."
 	}

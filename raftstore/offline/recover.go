@@ -21,6 +21,12 @@ type Recovery struct {
 	Sessions  int       `json:"sessions"` // the number of sessions that were still valid at the log's latest timestamp
 	Removed   bool      `json:"removed"`  // whether the node had been removed from its cluster
 	Done      bool      `json:"done"`     // whether the recovery was performed; false after a dry run
+
+	// Passwords holds the number of passwords of each name that has any in the node's access rules. The node may have
+	// missed their removal.
+	Passwords map[string]int `json:"password_counts,omitempty"`
+	// RulesUnread reports whether Passwords is unknown, because the access rules are encrypted or damaged.
+	RulesUnread bool `json:"rules_unread,omitempty"`
 }
 
 // ErrNoHistory is returned by Recover if the node has no Raft history from which to recover a cluster.
