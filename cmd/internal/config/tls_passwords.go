@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,29 +12,30 @@ import (
 
 // ConfigurePasswordListeners is like ConfigureListeners, for addresses whose clients present a password instead of a
 // certificate. The addresses show the certificate in files, which [TLS.Watch] and [TLS.Reload] then cover too. If files
-// names none, they show the program's own certificate.
+// names none, they show the program's own certificate. The result is the configuration of these listeners, or nil if
+// there is neither a TLS address nor a certificate in files.
 //
-// An expired certificate in files only causes a warning, because the program's other ports do not depend on it.
+// An expired certificate in files does not prevent the start, because the program's other ports do not depend on it.
 func (t *TLS) ConfigurePasswordListeners(flag string, addresses []wire.Address, files tlsconf.Files,
-	log *slog.Logger) (err error) {
-	if !slices.ContainsFunc(addresses, wire.Address.Secure) {
-		return nil
+	log *slog.Logger) (config *tls.Config, err error) {
+	if files.Cert == "" && !slices.ContainsFunc(addresses, wire.Address.Secure) {
+		return nil, nil
 	}
 	source := t.source
 	if files.Cert != "" {
 		files.MayBeExpired = true
 		if source, err = tlsconf.Load(files, log.With("flag", flag+"-cert")); err != nil {
-			return UnusableFile(fmt.Sprintf("%s-cert, %[1]s-key", flag), err)
+			return nil, UnusableFile(fmt.Sprintf("%s-cert, %[1]s-key", flag), err)
 		}
 		t.passwordSource = source
 	}
 	if source == nil || source.Leaf() == nil {
-		return Usagef("%s needs a certificate for its TLS address: set %[1]s-cert and %[1]s-key, or -certs", flag)
+		return nil, Usagef("%s needs a certificate for its TLS address: set %[1]s-cert and %[1]s-key, or -certs", flag)
 	}
 	if err := source.CanServe(); err != nil {
-		return UnusableFile(flag, err)
+		return nil, UnusableFile(flag, err)
 	}
-	config := source.Server(tlsconf.ServerOptions{MinVersion: t.version(), NoClientCert: true})
+	config = source.Server(tlsconf.ServerOptions{MinVersion: t.version(), NoClientCert: true})
 	for i, a := range addresses {
 		if !a.Secure() {
 			continue
@@ -41,7 +43,7 @@ func (t *TLS) ConfigurePasswordListeners(flag string, addresses []wire.Address, 
 		t.checkHostIn(source, flag, a, log)
 		addresses[i] = a.WithTLS(&wire.TLS{Config: config, Explain: tlsconf.Explain})
 	}
-	return nil
+	return config, nil
 }
 
 // sources returns all certificates that have been read.

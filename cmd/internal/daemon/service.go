@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"runtime/debug"
@@ -35,6 +36,15 @@ type clientListener struct {
 	net.Listener
 	flag string
 	at   wire.Address
+	tls  *tls.Config // tls, if not nil, adds TLS to the connections of an inherited socket.
+}
+
+// forServing returns the listener from which a server accepts the connections.
+func (l clientListener) forServing() net.Listener {
+	if l.tls == nil {
+		return l.Listener
+	}
+	return tls.NewListener(l.Listener, l.tls)
 }
 
 // NewService returns a Service with no listeners.
@@ -47,16 +57,28 @@ func NewService(p *Process) *Service {
 // ListenClients opens a client listener on each address, and logs "listening for" followed by the given description of
 // the clients. The parameter flag names the flag that supplied the addresses, such as "-listen".
 func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses []wire.Address) error {
+	return s.ListenClientsWithTLS(ctx, who, flag, addresses, nil)
+}
+
+// ListenClientsWithTLS is like [Service.ListenClients], but the FD: addresses serve TLS with the configuration
+// inherited, unless that is nil.
+func (s *Service) ListenClientsWithTLS(ctx context.Context, who, flag string, addresses []wire.Address,
+	inherited *tls.Config) error {
 	for _, at := range addresses {
 		l, err := s.process.Listen(ctx, at)
 		if err != nil {
 			return config.CannotListen(flag, at, err)
 		}
-		s.clients = append(s.clients, clientListener{l, flag, at})
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
-		if at.Network() == "fd" {
+		listener := clientListener{Listener: l, flag: flag, at: at}
+		switch {
+		case at.Network() != "fd":
+		case inherited != nil:
+			listener.tls = inherited
+		default:
 			warnIfExposed(s.process.Log, flag, l.Addr())
 		}
+		s.clients = append(s.clients, listener)
 	}
 	return nil
 }
@@ -120,7 +142,7 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 	left.Store(int32(len(s.clients)))
 	for _, l := range s.clients {
 		s.wg.Go(func() {
-			err := serve[l.flag](l.Listener)
+			err := serve[l.flag](l.forServing())
 			s.listenerStopped("clients", l, err)
 			if left.Add(-1) == 0 && err == nil && !keepRunning && !s.stopping.Load() {
 				s.process.Log.Info("stopping: all inherited client connections have closed")
