@@ -30,6 +30,7 @@ func (c *call) proxyStatus(ctx context.Context) error {
 	if p.ClusterID != "" {
 		fmt.Fprintf(tw, "cluster\t%s\n", sanitize(p.ClusterID))
 	}
+	printCertificates(tw, p.Certificates)
 	fmt.Fprintf(tw, "failed\t%d requests refused, %d writes with unknown outcome\n", p.Refused, p.Unknown)
 	fmt.Fprintf(tw, "retried\t%d requests\n", p.Again)
 	if len(p.Tickets) > 0 {

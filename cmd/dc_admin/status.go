@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -68,10 +70,7 @@ func status(ctx context.Context, c *call) error {
 	if s.Version != "" { // An embedded node may have no version.
 		line("version", "%s, up %s", sanitize(s.Version), formatSeconds(s.Uptime))
 	}
-	if s.Certificate != "" && s.Expires != nil {
-		line("certificate", "%s, %s", sanitize(s.Certificate),
-			strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
-	}
+	printCertificates(tw, admin.Certificates(s.Process))
 	line("keys", "%d", s.Records)
 	line("TLS sessions", "%d", s.Sessions-s.Records)
 	if limits := formatLimits(s); limits != "" {
@@ -224,4 +223,18 @@ func formatSeconds(seconds int64) string {
 		return fmt.Sprintf("%dh%dm", seconds/3600, seconds/60%60)
 	}
 	return fmt.Sprintf("%dd%dh", seconds/(24*3600), seconds/3600%24)
+}
+
+// printCertificates writes one row of a status table per certificate.
+func printCertificates(table io.Writer, list []loadstats.Certificate) {
+	for _, c := range list {
+		if c.Expires.IsZero() {
+			continue
+		}
+		text := c.Holder + ", " + strings.TrimPrefix(admin.Validity(c.Expires), "is valid ")
+		if c.Listener != "" {
+			text += " (-" + c.Listener + ")"
+		}
+		fmt.Fprintf(table, "certificate\t%s\n", sanitize(text))
+	}
 }

@@ -107,8 +107,10 @@ func TestAdminFields(t *testing.T) {
 		"### Problem":      jsonFields(reflect.TypeFor[loadstats.Problem]()),
 		"### Server":       jsonFields(reflect.TypeFor[proxy.ServerStatus]()),
 		"### Key file":     jsonFields(reflect.TypeFor[tickets.Status]()),
-		// dc_client adds two fields in its package main, which cannot be imported.
-		"### Proxy status": append(jsonFields(reflect.TypeFor[proxy.Status]()), "tickets", "tickets_command_error"),
+		// dc_client adds three fields in its package main, which cannot be imported.
+		"### Proxy status": append(jsonFields(reflect.TypeFor[proxy.Status]()), "tickets", "tickets_command_error",
+			"certificates"),
+		"### Served certificate": jsonFields(reflect.TypeFor[loadstats.Certificate]()),
 	} {
 		var listed []string
 		for _, cell := range firstCell.FindAllString(section(t, heading), -1) {

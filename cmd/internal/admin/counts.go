@@ -17,7 +17,8 @@ func CountNodeProblems(s raftstore.Status) map[string]int {
 
 // CountProxyProblems returns the values of the metric distcache_problems for a proxy that has the given problems.
 func CountProxyProblems(found []loadstats.Problem) map[string]int {
-	return countByKind(found, NoServer, kindFailures, AccessDenied, ForeignServer, ServerDown, TicketKeys)
+	return countByKind(found, NoServer, kindFailures, AccessDenied, ForeignServer, ServerDown, TicketKeys,
+		kindCertificate)
 }
 
 // countByKind counts all problems in found. The expected kinds are in the result even with a count of 0, so that their

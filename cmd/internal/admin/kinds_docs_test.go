@@ -51,7 +51,7 @@ func TestGeneralAlertCoversTheKindsThatItNames(t *testing.T) {
 	var covered []string
 	for _, counts := range []map[string]int{CountNodeProblems(raftstore.Status{}), CountProxyProblems(nil)} {
 		for name := range counts {
-			if !slices.Contains(skipped, name) {
+			if !slices.Contains(skipped, name) && !slices.Contains(covered, name) {
 				covered = append(covered, name)
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/monitoring/diskfault"
 	"github.com/distcache/distcache/internal/monitoring/loadstats"
-	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -52,6 +51,9 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 			found = append(found, impairment(m.Name, kindLevel, "supports only format level %d, but the cluster "+
 				"writes level %d: it receives no updates until you upgrade it", m.ReadsLevel, written))
 		}
+	}
+	if len(members) == 0 {
+		found = append(found, CertificateProblems(s.Node, Certificates(s.Process))...)
 	}
 	found = append(found, riskWarnings(members)...)
 	return append(found, clientProblems(s, members)...)
@@ -121,18 +123,7 @@ func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Proble
 	if p.Outpaced != "" {
 		add(kindLag, "%s", p.Outpaced)
 	}
-	if p.Certificate != "" && p.Expires != nil &&
-		time.Until(*p.Expires) < tlsconf.WarningPeriod(p.ValidFrom, *p.Expires) {
-		report := warn
-		if HasExpiredCertificate(p) {
-			report = add
-		}
-		report(kindCertificate, "its certificate %s", Validity(*p.Expires))
-	}
-	if p.CertificateTrouble != "" {
-		warn(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
-			p.CertificateTrouble)
-	}
+	found = append(found, CertificateProblems(node, Certificates(p))...)
 	if p.DiskSlow != "" {
 		warn(kindDisk, "%s", p.DiskSlow)
 	}

@@ -32,6 +32,8 @@ type Proxy struct {
 	Unknown uint64           `json:"unknown"`
 	Tickets []tickets.Status `json:"tickets,omitempty"`
 	Command string           `json:"tickets_command_error,omitempty"`
+	// Certificates lists the certificates that the proxy shows to its clients.
+	Certificates []loadstats.Certificate `json:"certificates,omitempty"`
 }
 
 // A ProxyServer is the state of one upstream server, as seen by a dc_client.

@@ -26,6 +26,7 @@ type TLS struct {
 	log    *slog.Logger // log receives warnings about the certificates. Load sets it.
 	// passwordSource provides the certificate for the clients with passwords. It is nil unless they have their own.
 	passwordSource *tlsconf.Source
+	servesOwn      bool // servesOwn is true if some listener shows the certificate of source.
 
 	// hostErr is non-nil if the certificate is not valid for the host name of some listener. It describes the first
 	// such listener.
@@ -124,7 +125,7 @@ func (t *TLS) Source() *tlsconf.Source { return t.source }
 // Watch reloads the certificates whenever their files change, until ctx is canceled.
 func (t *TLS) Watch(ctx context.Context) {
 	var wg sync.WaitGroup
-	for _, source := range t.sources() {
+	for _, source := range t.Sources {
 		wg.Go(func() { source.Watch(ctx) })
 	}
 	wg.Wait()
@@ -132,7 +133,7 @@ func (t *TLS) Watch(ctx context.Context) {
 
 // Reload reads the certificate files again. On failure it logs a warning and keeps the current certificates.
 func (t *TLS) Reload(log *slog.Logger) {
-	for _, source := range t.sources() {
+	for _, source := range t.Sources {
 		if err := source.Reload(); err != nil {
 			log.Warn("cannot reload certificates; keeping the current certificates", "error", err, "cure",
 				tlsconf.Remedy(err))
@@ -183,6 +184,7 @@ func (t *TLS) ConfigureListeners(flag string, addresses []wire.Address, restrict
 		if err := t.source.CanServe(); err != nil {
 			return UnusableFile(fmt.Sprintf("%s %v", flag, a), err)
 		}
+		t.servesOwn = true
 		if !t.HasCA() {
 			t.log.Warn("clients of this address need no certificate; to require one, set -tls-ca", "flag", flag,
 				"address", a.String())

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 )
@@ -35,6 +36,7 @@ func (t *TLS) ConfigurePasswordListeners(flag string, addresses []wire.Address, 
 	if err := source.CanServe(); err != nil {
 		return nil, UnusableFile(flag, err)
 	}
+	t.servesOwn = t.servesOwn || source == t.source
 	config = source.Server(tlsconf.ServerOptions{MinVersion: t.version(), NoClientCert: true})
 	for i, a := range addresses {
 		if !a.Secure() {
@@ -46,8 +48,26 @@ func (t *TLS) ConfigurePasswordListeners(flag string, addresses []wire.Address, 
 	return config, nil
 }
 
-// sources returns all certificates that have been read.
-func (t *TLS) sources() []*tlsconf.Source {
-	isMissing := func(s *tlsconf.Source) bool { return s == nil }
-	return slices.DeleteFunc([]*tlsconf.Source{t.source, t.passwordSource}, isMissing)
+// passwordListener is the value of loadstats.Certificate.Listener for t.passwordSource.
+const passwordListener = "redis-auth"
+
+// Sources yields all certificates that have been read, each with its value of loadstats.Certificate.Listener.
+func (t *TLS) Sources(yield func(listener string, source *tlsconf.Source) bool) {
+	if t.source != nil && !yield("", t.source) {
+		return
+	}
+	if t.passwordSource != nil {
+		yield(passwordListener, t.passwordSource)
+	}
+}
+
+// Served describes the certificates that the listeners show now.
+func (t *TLS) Served() (list []loadstats.Certificate) {
+	for listener, source := range t.Sources {
+		if source != t.source || t.servesOwn {
+			list = append(list, loadstats.Certificate{Listener: listener, Holder: source.Holder(),
+				ValidFrom: source.NotBefore().UTC(), Expires: source.NotAfter().UTC(), Trouble: source.ReloadError()})
+		}
+	}
+	return list
 }

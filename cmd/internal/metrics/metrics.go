@@ -7,6 +7,7 @@ package metrics
 
 import (
 	"crypto/x509"
+	"iter"
 	"net/http"
 	"runtime"
 	"strings"
@@ -136,28 +137,45 @@ func AddFeed(reg prometheus.Registerer, stats func() feed.Stats) {
 	}))
 }
 
-// AddCertificate registers gauges for the remaining and total validity of the program's certificate, in days.
-func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() float64) {
+// AddCertificates registers the gauges of [AddCertificate] and [AddCA] for each certificate in sources. The keys of
+// sources are the values of the label "listener", which the program's own certificate lacks.
+func AddCertificates(reg prometheus.Registerer, sources iter.Seq2[string, *tlsconf.Source]) {
+	for listener, source := range sources {
+		if source.Leaf() == nil {
+			continue
+		}
+		var labels []string
+		if listener != "" {
+			labels = []string{"listener", listener}
+		}
+		AddCertificate(reg, source.DaysLeft, source.LifetimeDays, labels...)
+		AddCA(reg, source.CA, labels...)
+	}
+}
+
+// AddCertificate registers gauges for the remaining and total validity of a certificate, in days.
+func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() float64, labels ...string) {
 	reg.MustRegister(Collector(func(out Out) {
-		out.Gauge("certificate_days_left", "Days until this program's certificate or its CA expires.", daysLeft())
+		out.Gauge("certificate_days_left", "Days until a certificate of this program, or its CA, expires. Only that "+
+			"of -redis-auth-cert has a listener.", daysLeft(), labels...)
 		out.Gauge("certificate_lifetime_days",
-			"The whole validity period of this program's certificate, or of its CA if that expires first, in days.",
-			lifetimeDays())
+			"The whole validity period of a certificate of this program, or of its CA if that expires first, in days.",
+			lifetimeDays(), labels...)
 	}))
 }
 
 // AddCA registers the same gauges as [AddCertificate] for the CA that current returns, unless that is nil.
-func AddCA(reg prometheus.Registerer, current func() *x509.Certificate) {
+func AddCA(reg prometheus.Registerer, current func() *x509.Certificate, labels ...string) {
 	reg.MustRegister(Collector(func(out Out) {
 		ca := current()
 		if ca == nil {
 			return
 		}
-		name := tlsconf.CAName(ca)
+		labels := append([]string{"ca", tlsconf.CAName(ca)}, labels...)
 		out.Gauge("certificate_ca_days_left", "Days until the first CA in this program's certificate chain expires.",
-			time.Until(ca.NotAfter).Hours()/24, "ca", name)
+			time.Until(ca.NotAfter).Hours()/24, labels...)
 		out.Gauge("certificate_ca_lifetime_days", "The whole validity period of the CA that expires first, in days.",
-			ca.NotAfter.Sub(ca.NotBefore).Hours()/24, "ca", name)
+			ca.NotAfter.Sub(ca.NotBefore).Hours()/24, labels...)
 	}))
 }
 

@@ -102,8 +102,8 @@ func frontendRegistry(t *testing.T) *prometheus.Registry {
 	store := store.NewMemory(0)
 	t.Cleanup(func() { store.Close() })
 	s, reg := frontend.New(opts, nil), metrics.New()
-	metrics.AddCertificate(reg, func() float64 { return 300 }, func() float64 { return 365 })
-	metrics.AddCA(reg, func() *x509.Certificate { return new(x509.Certificate) })
+	metrics.AddCertificate(reg, func() float64 { return 300 }, func() float64 { return 365 }, "listener", "redis-auth")
+	metrics.AddCA(reg, func() *x509.Certificate { return new(x509.Certificate) }, "listener", "redis-auth")
 	testutil.OK(t, s.Open(frontend.Config{Store: store, Logger: slog.New(slog.DiscardHandler), Registry: reg}))
 	t.Cleanup(func() { testutil.OK(t, s.Shutdown(context.WithoutCancel(t.Context()))) })
 	return reg

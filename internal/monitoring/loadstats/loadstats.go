@@ -50,6 +50,8 @@ type Recent struct {
 	// Warnings describes what the clients of a node and of its proxies suffer, by kind of problem. It is set only in a
 	// node's status.
 	Warnings map[string][]string `json:"warnings,omitempty"`
+	// Certificates lists the certificates that a node serves. It is set only in a node's status.
+	Certificates []Certificate `json:"certificates,omitempty"`
 }
 
 // A Slow describes the slowest request of one kind in the last minute. Times are in seconds. For writes to the leader's

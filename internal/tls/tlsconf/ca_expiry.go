@@ -15,8 +15,8 @@ import (
 // CARemedy tells the operator what to do about a CA that has expired or soon will.
 const CARemedy = `renew or replace the CA on every machine (see "A CA expires" in certificates.md)`
 
-// CA returns the CA in the loaded certificate's chain that expires first. It returns nil unless s has both a
-// certificate and a CA. The caller must not modify the result.
+// CA returns the CA in the loaded certificate's chain that expires first. Without a CA file, that is the issuer in the
+// certificate's own file. CA returns nil if there is none. The caller must not modify the result.
 func (s *Source) CA() *x509.Certificate { return s.current.Load().ca }
 
 // CAName returns the name by which an operator knows ca.
@@ -34,6 +34,18 @@ func limitingCA(chains [][]*x509.Certificate) *x509.Certificate {
 		limits = append(limits, slices.MinFunc(chain[1:], byExpiry))
 	}
 	return slices.MaxFunc(limits, byExpiry)
+}
+
+// bundledIssuer returns the certificate in bundle that has signed bundle[0], or nil. The rest of the chain does not
+// count, because clients may have other paths to a root, and ignore a cross-signed certificate that has expired.
+func bundledIssuer(bundle []*x509.Certificate) (issuer *x509.Certificate) {
+	for _, c := range bundle[1:] {
+		lastsLonger := issuer == nil || c.NotAfter.After(issuer.NotAfter)
+		if lastsLonger && bundle[0].CheckSignatureFrom(c) == nil {
+			issuer = c
+		}
+	}
+	return issuer
 }
 
 // firstToExpire returns the certificate, or its CA unless that expires later. It returns nil if there is no

@@ -111,3 +111,25 @@ func TestErrorsNameTheExpiredCA(t *testing.T) {
 		t.Errorf("a handshake would fail with %q", got)
 	}
 }
+
+func TestExpiryCoversTheIssuerWithoutACAFile(t *testing.T) {
+	files := newChainMaker(t).files(90, 5, 900)
+	files.CA = ""
+	s, err := Load(files, slog.New(slog.DiscardHandler))
+	testutil.OK(t, err)
+	if days := s.DaysLeft(); days > 5 || s.CA() == nil {
+		t.Errorf("%.1f days are left, want the 5 days of the intermediate", days)
+	}
+}
+
+func TestExpiredCertificateIsNoRefusedRenewal(t *testing.T) {
+	files := newChainMaker(t).files(-1, 90, 900)
+	files.CA, files.MayBeExpired = "", true
+	s, err := Load(files, slog.New(slog.DiscardHandler))
+	testutil.OK(t, err)
+	s.poll()
+	s.poll()
+	if why := s.ReloadError(); why != "" {
+		t.Errorf("the unchanged files were refused: %s", why)
+	}
+}

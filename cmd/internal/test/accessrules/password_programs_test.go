@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -31,7 +32,8 @@ func writeOrdinaryCertificate(t *testing.T, dir string, expires time.Time) *tls.
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	testutil.OK(t, err)
 	template := &x509.Certificate{DNSNames: []string{"cache.test"}, NotBefore: expires.Add(-90 * 24 * time.Hour),
-		NotAfter: expires, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+		NotAfter: expires, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 	certDER, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	testutil.OK(t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
@@ -116,6 +118,7 @@ func TestCertificateOfThePasswordPort(t *testing.T) {
 	if _, err := dialTLS(t, at, expired); err == nil || !strings.Contains(n.Log(), "the certificate has expired") {
 		t.Errorf("the handshake returned %v; want an error, and a warning in the log:\n%s", err, n.Log())
 	}
+	n.want("check", 1, "its certificate for -redis-auth expired on")
 	renewed := writeOrdinaryCertificate(t, dir, time.Now().Add(80*24*time.Hour))
 	testutil.Until(t, func() error {
 		c, err := dialTLS(t, at, renewed)

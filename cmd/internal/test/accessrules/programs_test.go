@@ -29,7 +29,7 @@ var bin string
 
 func TestMain(m *testing.M) {
 	testutil.Around(m, func(dir string) (err error) {
-		bin, err = testutil.Programs(dir, "dc_server", "dc_admin")
+		bin, err = testutil.Programs(dir, "dc_server", "dc_client", "dc_admin")
 		return err
 	}, func() {})
 }
