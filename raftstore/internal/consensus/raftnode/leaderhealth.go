@@ -94,6 +94,18 @@ func (h *leaderHealth) silence() time.Duration {
 	return time.Since(h.lastContact)
 }
 
+// LastContact returns when a leader's request last arrived, or when a quorum last acknowledged this node as the leader
+// of the current term, whichever is later. It returns the zero time if neither has happened.
+func (n *Node) LastContact() time.Time {
+	led := n.QuorumInTermAt(n.Term())
+	n.health.mu.Lock()
+	defer n.health.mu.Unlock()
+	if led.After(n.health.lastContact) {
+		return led
+	}
+	return n.health.lastContact
+}
+
 // isGone reports whether the leader id has died, fallen silent or stepped down.
 func (h *leaderHealth) isGone(id serverid.ID) bool {
 	h.mu.Lock()
