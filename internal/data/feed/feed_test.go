@@ -227,3 +227,17 @@ func BenchmarkEvent(b *testing.B) {
 		r.Commit(index, index)
 	}
 }
+
+// TestLargestEntryFitsSmallestRing uses messages of which only one fits in a chunk of the minimum capacity.
+func TestLargestEntryFitsSmallestRing(t *testing.T) {
+	r := newRing(t, minRingBytes)
+	p := wire.Part{Do: wire.DoPublish, Record: wire.Record{Value: make([]byte, chunkBytes/2)}}
+	sealed := make([]byte, len(p.Value)+sealAllowance)
+	for range MaxEntryBytes / EventBytes(&p) {
+		r.AddMessage(0, nil, sealed, true)
+	}
+	r.Commit(2, stampOf(2))
+	if floor := r.Floor(); floor != endOf(1) {
+		t.Errorf("the ring has discarded the events before %v", floor)
+	}
+}

@@ -40,9 +40,14 @@ import (
 const (
 	// maxRingBytes limits the memory of a ring, unless the process has a low memory limit; see DefaultBytes.
 	maxRingBytes = 32 << 20
-	// minRingBytes is enough memory for two messages of the maximum size.
-	minRingBytes = 2*wire.MaxChange + 1<<20
-	// chunkBytes is the capacity of a chunk. A larger message gets a chunk of its own.
+	// MaxEntryBytes is the total of [EventBytes] that one entry may have, which is about two messages of the maximum
+	// size. A larger entry could push its own start out of a ring, and every watcher would then miss events.
+	MaxEntryBytes = 2 * wire.MaxChange
+	// minRingBytes is enough memory for the largest entry, and for the entries around it.
+	minRingBytes = MaxEntryBytes + 1<<20
+	// sealAllowance is the most that encryption may add to a message, in bytes.
+	sealAllowance = 56
+	// chunkBytes is the minimum capacity of a chunk; see chunkCapacity.
 	chunkBytes = 16 << 10
 	// maxPendingBytes is the largest buffer for uncommitted events that a ring keeps for reuse.
 	maxPendingBytes = 256 << 10
@@ -122,6 +127,15 @@ func (e *event) decode(b []byte) (size int) {
 	return size
 }
 
+// EventBytes returns an upper bound for the memory that the event of the part p needs in a ring.
+func EventBytes(p *wire.Part) int {
+	size := eventHeader + len(p.Key) + len(p.Notifications)
+	if p.Do == wire.DoPublish {
+		size += len(p.Value) + sealAllowance
+	}
+	return size
+}
+
 // Stats describes a ring.
 type Stats struct {
 	Events  int    // number of events in memory
@@ -177,14 +191,14 @@ func (r *Ring) Commit(index, stamp uint64) {
 }
 
 func (r *Ring) appendEntry(index, stamp uint64) {
-	c := r.chunkFor(entrySize)
+	c := r.chunkFor(entrySize, nil)
 	c.buf = binary.LittleEndian.AppendUint64(append(c.buf, entryTag), index)
 	c.buf = binary.LittleEndian.AppendUint64(c.buf, stamp)
 	r.last = wire.Position{Index: index, Stamp: stamp}
 	var e event
 	for b := r.pending; len(b) > 0; {
 		size := e.decode(b)
-		c = r.chunkFor(size)
+		c = r.chunkFor(size, b)
 		c.buf, b = append(c.buf, b[:size]...), b[size:]
 		c.events++
 		r.stats.Events++
@@ -192,16 +206,17 @@ func (r *Ring) appendEntry(index, stamp uint64) {
 	}
 }
 
-// chunkFor returns the chunk to which a record of the given size must be appended. If it adds a chunk, it discards the
-// oldest chunks that exceed the size limit.
-func (r *Ring) chunkFor(size int) *chunk {
+// chunkFor returns the chunk to which a record of the given size must be appended. If the record is an event, events
+// holds that event and the entry's later events. If chunkFor adds a chunk, it discards the oldest chunks that exceed
+// the size limit.
+func (r *Ring) chunkFor(size int, events []byte) *chunk {
 	var tail *chunk
 	if n := len(r.chunks); n > 0 {
 		if tail = r.chunks[n-1]; tail.period == r.period && size <= cap(tail.buf)-len(tail.buf) {
 			return tail
 		}
 	}
-	c := &chunk{start: r.last, period: r.period, buf: make([]byte, 0, max(size, chunkBytes))}
+	c := &chunk{start: r.last, period: r.period, buf: make([]byte, 0, chunkCapacity(events))}
 	if tail != nil {
 		tail.next = c
 	}
@@ -213,6 +228,17 @@ func (r *Ring) chunkFor(size int) *chunk {
 		r.timer = time.AfterFunc(ageInterval, r.age)
 	}
 	return c
+}
+
+// chunkCapacity returns the capacity of a new chunk for the first of the encoded events. It ends with a whole event, so
+// that a large entry wastes no memory between its chunks.
+func chunkCapacity(events []byte) int {
+	var e event
+	size := 0
+	for size < chunkBytes && size < len(events) {
+		size += e.decode(events[size:])
+	}
+	return max(size, chunkBytes)
 }
 
 func (r *Ring) discardOldest() {

@@ -64,6 +64,7 @@
 //   - Scouting: a trial run finds the records and pages that a long transaction needs (scout.go).
 //   - Turns and reservations: after conflicts, writers of the same records take turns. That affects only timing
 //     (retry.go).
+//   - Repeated reads: the retry of a long transaction that only reads gets all its records at once (repeatedread.go).
 //
 // The memcached server bypasses transactions in three cases: for a get of many keys (wire/memcache/bulkget.go), for a
 // plain get outside database 0, and for a plain set there if the store is in memory (wire/memcache/database.go). Each

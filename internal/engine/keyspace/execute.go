@@ -59,7 +59,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		b.indivisible = txns[0].Indivisible
 		b.prefetch(txns)
 		early := len(txns) // the number of transactions that arrived before the first read
-		if !alone && b.failed == nil {
+		// A transaction that joined a repeated read would make the batch validate that read.
+		if !alone && b.failed == nil && !b.retry.longRead.isRepeated() {
 			txns = waiting()
 			if len(txns) > early {
 				b.shared = true
@@ -83,6 +84,7 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case err == errConflict, err == errUnconfirmed, err == errFallBack:
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
+			b.retry.longRead = longRead{} // It lists the records of the other transactions too.
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):
 			b.retry.flat = true
 		default:
@@ -141,6 +143,10 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
+		if b.memory.exhausted && b.retry.longRead.isRepeated() {
+			b.retry.longRead.forbid()
+			return n, errConflict
+		}
 		if b.memory.exhausted && len(txns) > 1 {
 			return n, ErrTooLarge // The first transaction is retried alone.
 		}
@@ -157,6 +163,9 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		}
 	}
 	err = b.confirmRefusal(err)
+	if err == errConflict || err == errUnconfirmed {
+		b.rememberLongRead()
+	}
 	switch {
 	case err != errConflict:
 	case ctx.Err() != nil:

@@ -3,9 +3,11 @@ package keyspace_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"testing"
 
+	"github.com/distcache/distcache/internal/data/feed"
 	"github.com/distcache/distcache/internal/engine/keyspace"
 	"github.com/distcache/distcache/internal/protocol/stagedcommit"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -101,4 +103,29 @@ func TestStoreThatCannotStage(t *testing.T) {
 	}
 	testutil.OK(t, e.Do(t.Context(), fill(6)))
 	s.wantKeys(t, 6)
+}
+
+// TestEventsOfLargeTransactionAreLimited checks that the events of a transaction must fit the smallest feed.
+func TestEventsOfLargeTransactionAreLimited(t *testing.T) {
+	const size = wire.MaxWideKey
+	for title, write := range map[string]func(tx *keyspace.Tx, i int) error{
+		"messages": func(tx *keyspace.Tx, _ int) error { return tx.Publish(0, nil, make([]byte, size)) },
+		"keys": func(tx *keyspace.Tx, i int) error {
+			return tx.Put(name(fmt.Sprintf("%0*d", size, i)), &wire.Record{})
+		},
+	} {
+		const tooMany = feed.MaxEntryBytes / size
+		for count, want := range map[int]error{tooMany: keyspace.ErrTooManyEvents, tooMany * 98 / 100: nil} {
+			e, _ := newInterceptedEngine(t)
+			err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) (err error) {
+				for i := 0; i < count && err == nil; i++ {
+					err = write(tx, i)
+				}
+				return err
+			}})
+			if err != want {
+				t.Errorf("%d %s: got %v, want %v", count, title, err, want)
+			}
+		}
+	}
 }

@@ -30,6 +30,10 @@ const (
 	MaxParts = 1 << 18
 )
 
+// MessagesDB is the database for the pieces of a transaction that only publishes messages. Every client that may
+// publish may stage pieces there.
+const MessagesDB = 0
+
 // Stage returns the first part of a commit that stages a new piece in database db, for the time ttl.
 func Stage(db uint8, ttl time.Duration) wire.Part {
 	return wire.Part{Do: wire.DoStore, DB: db, Key: []byte(keyPrefix + rand.Text()),
@@ -56,6 +60,11 @@ func IsStage(p *wire.Part) bool {
 // IsApply reports whether p has the form of a result of [Apply].
 func IsApply(p *wire.Part) bool {
 	return p.Do == wire.DoErase && p.If.If == wire.IfVersion && namesPiece(p)
+}
+
+// IsDiscard reports whether p has the form of a result of [Discard].
+func IsDiscard(p *wire.Part) bool {
+	return p.Do == wire.DoErase && p.If.If == wire.Always && namesPiece(p)
 }
 
 func namesPiece(p *wire.Part) bool {

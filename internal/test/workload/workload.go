@@ -36,6 +36,7 @@ const (
 	StaleCache      = "stale cache"      // a client that tracks a key was not told that the key had changed
 	ClientHadGone   = "client had gone"  // a command started after an outage, although its client had gone
 	WrongTime       = "wrong time"       // a command saw a time from before its execution
+	Revived         = "revived"          // a key existed again after a client had seen it expired
 	UnexpectedError = "unexpected error" // an error response that no fault explains
 )
 
@@ -46,7 +47,9 @@ const Starvation = "starvation"
 func UsesPages(name string) bool { return name == "backlog" || name == "lookups" }
 
 // HasLargeCommits reports whether the named workload commits more than a kilobyte at a time.
-func HasLargeCommits(name string) bool { return UsesPages(name) || name == "scan" || name == Staged }
+func HasLargeCommits(name string) bool {
+	return UsesPages(name) || name == "scan" || name == "expiring" || name == Staged
+}
 
 // rounds maps the name of each workload to the function that runs one round of it. The function reports whether it got
 // enough responses to check anything.
@@ -62,6 +65,7 @@ var rounds = map[string]func(*client) bool{
 	"scan":     scanRound,
 	Bulk:       bulkRound,
 	"longread": longReadRound,
+	"expiring": expiringRound,
 	Staged:     stagedRound,
 	"drain":    drainRound,
 	"seat":     seatRound,

@@ -84,7 +84,7 @@ func TestSplitBrainFails(t *testing.T) {
 		"seat": Phantom, "dbsize": Phantom, "rename": Phantom, "pipeline": OutOfOrder, "backlog": NotOnce,
 		"messages": LostMessage, "tracking": StaleCache, "reads": StaleResponse, "handover": StaleResponse,
 		"lookups": StaleResponse, "scan": Phantom, Bulk: StaleResponse, "longread": StaleResponse,
-		Staged: StaleResponse,
+		Staged: StaleResponse, "expiring": StaleResponse,
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			failures := runOn(t, name, 10*time.Second, rule, store.NewMemory(0), store.NewMemory(0))
