@@ -1,4 +1,4 @@
-package recoverer_test
+package cluster_test
 
 import (
 	"errors"
