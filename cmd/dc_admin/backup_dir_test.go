@@ -2,14 +2,10 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -37,7 +33,7 @@ func putNights(t *testing.T, clusterID string, year, n, size int) (names []strin
 	for day := range n {
 		taken := time.Date(year, 1, 1+day, 3, 17, 0, 0, time.UTC)
 		names = append(names, taken.Format(datedLayout))
-		putFile(t, names[day], backupStart(clusterID, taken, size))
+		putFile(t, names[day], intactBackup(clusterID, taken, size))
 	}
 	return names
 }
@@ -81,14 +77,6 @@ func TestDirKeepsFiveBackups(t *testing.T) {
 	}
 }
 
-func TestNewBackupSurvivesAClockThatSteppedBack(t *testing.T) {
-	t.Chdir(t.TempDir())
-	_, id := newCluster(t, 1000)
-	future := putNights(t, id, 2200, maxBackups, 1000)
-	name, _ := backupToWorkingDir(t)
-	expectDir(t, ".", append(future[1:], name)...)
-}
-
 func TestDirKeepsTheLastBackupOfALostCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	s, _ := newCluster(t, 1000)
@@ -108,35 +96,14 @@ func TestDirKeepsTheLastBackupOfALostCluster(t *testing.T) {
 	expectDir(t, ".", append(added[2:], name)...)
 }
 
-func TestFullDiskCostsOnlyOldBackups(t *testing.T) {
-	full := fmt.Errorf("write: %w", syscall.ENOSPC)
-	for name, test := range map[string]struct {
-		err               error
-		failures, deleted int
-		succeeds          bool
-	}{
-		"fits after two": {full, 2, 2, true},
-		"quota":          {syscall.EDQUOT, 1, 1, true},
-		"never fits":     {full, 100, 3, false},
-		"other error":    {syscall.EIO, 1, 0, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
-			lost := putNights(t, "0123456789abcdef", 2001, 1, 10_000)
-			nights := putNights(t, "fedcba9876543210", 2002, 4, 1000)
-			attempts := 0
-			_, err := (&call{stderr: io.Discard}).addBackup(".", func(string) error {
-				if attempts++; attempts <= test.failures {
-					return test.err
-				}
-				return nil
-			})
-			if (err == nil) != test.succeeds || err != nil && !errors.Is(err, test.err) {
-				t.Errorf("got the error %v", err)
-			}
-			expectDir(t, ".", slices.Concat(lost, nights[test.deleted:])...)
-		})
-	}
+func TestDamagedBackupOfALostClusterIsNotItsLast(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, id := newCluster(t, 1000)
+	lost := putNights(t, "0123456789abcdef", 2001, 3, 100_000)
+	testutil.OK(t, os.Truncate(lost[2], 500))
+	nights := putNights(t, id, 2002, maxBackups-1, 1000)
+	name, _ := backupToWorkingDir(t)
+	expectDir(t, ".", append(nights, lost[1], name)...)
 }
 
 func TestFailedBackupDeletesNone(t *testing.T) {
@@ -160,6 +127,7 @@ func TestFilesOfKilledJobsAreDeleted(t *testing.T) {
 	}
 	const dated = "distcache-20010101T031700Z.backup"
 	leave(dated, 2*abandonedAfter)
+	leave(dated, -2*abandonedAfter) // The clock has stepped back.
 	running, foreign := leave(dated, 0), leave("other", 2*abandonedAfter)
 	name, _ := backupToWorkingDir(t)
 	expectDir(t, ".", name, running, foreign)

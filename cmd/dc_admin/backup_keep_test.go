@@ -34,15 +34,37 @@ func putValue(t *testing.T, s *raftstore.Store, size int) {
 	testutil.OK(t, err)
 }
 
+// appendBlock appends a block with the given number and kind to the backup b.
+func appendBlock(b []byte, number uint64, kind byte, content []byte) []byte {
+	block := append([]byte{kind}, content...)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(content)))
+	b = binary.BigEndian.AppendUint32(b, backupChecksum(append(binary.BigEndian.AppendUint64(nil, number), block...)))
+	return append(b, block...)
+}
+
+func backupChecksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+
+func backupHeader(clusterID string, taken time.Time) []byte {
+	const blockInfo = 1
+	header, _ := json.Marshal(map[string]any{"time": taken.UnixMilli(), "version": "0.16.0", "cluster_id": clusterID})
+	return appendBlock([]byte("distcache backup 1\n"), 0, blockInfo, header)
+}
+
 // backupStart returns size bytes that begin like a backup with the given cluster ID and time.
 func backupStart(clusterID string, taken time.Time, size int) []byte {
-	header, _ := json.Marshal(map[string]any{"time": taken.UnixMilli(), "version": "0.16.0", "cluster_id": clusterID})
-	const blockInfo = 1
-	block := append([]byte{blockInfo}, header...)
-	b := binary.BigEndian.AppendUint32([]byte("distcache backup 1\n"), uint32(len(header)))
-	sum := crc32.Checksum(append(make([]byte, 8), block...), crc32.MakeTable(crc32.Castagnoli))
-	b = append(binary.BigEndian.AppendUint32(b, sum), block...)
+	b := backupHeader(clusterID, taken)
 	return append(b, make([]byte, size-len(b))...)
+}
+
+// intactBackup returns a backup without items, which empty blocks pad to about size bytes.
+func intactBackup(clusterID string, taken time.Time, size int) []byte {
+	const blockData, blockEnd = 2, 3
+	b := backupHeader(clusterID, taken)
+	number := uint64(1)
+	for ; len(b) < size; number++ {
+		b = appendBlock(b, number, blockData, nil)
+	}
+	return appendBlock(b, number, blockEnd, binary.BigEndian.AppendUint32(make([]byte, 8), backupChecksum(b)))
 }
 
 // expectBackup backs up to path. The files in the working directory must then be "nightly" and kept, and the command

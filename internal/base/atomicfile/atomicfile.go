@@ -15,7 +15,8 @@ import (
 type File struct {
 	*os.File
 	path     string
-	unsynced int // unsynced is the number of bytes that Write has written since its last fsync.
+	written  int64 // written is the result of Stored.
+	unsynced int   // unsynced is the number of bytes that Write has written since its last fsync.
 }
 
 // maxUnsyncedBytes limits how much data one fsync has to write. An fsync of a whole large file, such as a backup, would
@@ -60,16 +61,30 @@ func resolveTarget(path string) (string, error) {
 // Write writes p to the temporary file. It fsyncs the file after every maxUnsyncedBytes.
 func (f *File) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
+	f.written += int64(n)
 	f.unsynced += n
 	if err == nil && f.unsynced >= maxUnsyncedBytes {
-		f.unsynced, err = 0, f.Sync()
+		err = f.sync()
 	}
 	return n, err
 }
 
+func (f *File) sync() error {
+	err := f.Sync()
+	if err != nil {
+		f.written -= int64(f.unsynced)
+	}
+	f.unsynced = 0
+	return err
+}
+
+// Stored returns the number of bytes that Write has written, except those whose fsync has failed. If the disk has
+// become full, that is how much room it had.
+func (f *File) Stored() int64 { return f.written }
+
 // Commit fsyncs the temporary file, renames it to the destination path, and fsyncs the directory.
 func (f *File) Commit() error {
-	err := f.Sync()
+	err := f.sync()
 	if err == nil {
 		err = os.Rename(f.Name(), f.path)
 	}
