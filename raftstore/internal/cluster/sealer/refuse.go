@@ -18,6 +18,7 @@ import (
 //     the loss of a ring is therefore not affected.
 //  2. A lost TLS session costs only a handshake, so a node that has a key file and no records may store data.
 //  3. Deletions, flushes and restores are never refused, because they are the way out after the loss of a key.
+//  4. The refusal of plaintext outlasts the encrypted items; see keyless.go.
 
 // lacksDataKey reports whether a node with the items in m must refuse to store data.
 func (s *Sealer) lacksDataKey(m *state.Machine) bool {
@@ -33,29 +34,53 @@ func (s *Sealer) lacksDataKey(m *state.Machine) bool {
 			return false
 		}
 	}
+	return hasRecords(m)
+}
+
+func hasRecords(m *state.Machine) bool {
 	records, _ := m.Records()
 	return records > 0
 }
 
-// updateRefusal stores the result of lacksDataKey for CheckStore, and returns it.
-func (s *Sealer) updateRefusal(m *state.Machine) bool {
-	refuses := s.lacksDataKey(m)
-	s.refusesData.Store(refuses)
-	return refuses
+// updateRefusal tells CheckStore whether it may have to refuse writes.
+func (s *Sealer) updateRefusal(m *state.Machine) {
+	s.refusesData.Store(s.lacksDataKey(m) || s.keyState().IsMissing())
 }
 
-// CheckStore returns wire.Disconnected if ops would store data under a wrong or missing key file.
+// CheckStore returns wire.Disconnected if ops would store data under a wrong or missing key file. It returns
+// batch.ErrRetry if that depends on the other members' keys, which this node does not know yet.
 func (s *Sealer) CheckStore(ops []entry.Op) error {
-	storesData := func(op entry.Op) bool { return op.Stores() && op.Kind != entry.Stage }
 	if !s.refusesData.Load() || !slices.ContainsFunc(ops, storesData) {
 		return nil
 	}
-	m := s.Replica().State
-	rings, items := s.missingRings(m)
-	if items == 0 || !s.updateRefusal(m) { // A flush or a reloaded key file takes effect at once.
-		return nil
+	m := s.Replica().State // Look again, so that a flush or a reloaded key file takes effect at once.
+	if !s.lacksDataKey(m) {
+		if !s.refusesPlaintext(ops) {
+			return nil
+		}
+		if seals, err := s.Seals(); seals || err != nil {
+			return err
+		}
 	}
-	s.warnLog.Warn("write refused, because the seal key is wrong or missing", "problem",
-		s.describeMissing(rings, items))
+	s.warnLog.Warn("write refused, because the seal key is wrong or missing", "problem", s.describeLackOfKey(m))
 	return wire.Disconnected
+}
+
+func storesData(op entry.Op) bool { return op.Stores() && op.Kind != entry.Stage }
+
+// describeLackOfKey explains what a wrong or missing key file costs a node with the items in m, and how to fix that. It
+// returns "" if the node has the keys that it needs.
+func (s *Sealer) describeLackOfKey(m *state.Machine) string {
+	rings, items := s.missingRings(m)
+	if items == 0 {
+		return s.describeAwaitedKey()
+	}
+	problem := s.describeMissing(rings, items)
+	if s.lacksDataKey(m) || s.awaitsKey() {
+		problem += "; until then, it refuses writes"
+	}
+	if !s.HasKey() && s.awaitsKey() {
+		problem += "; " + howToEndEncryption
+	}
+	return problem
 }

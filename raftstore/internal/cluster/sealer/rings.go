@@ -176,6 +176,8 @@ type memberKeys struct {
 	responded []member
 
 	keyless bool // keyless is set if a member has recently reported that it has no key.
+	// awaitKey is set if another member refuses plaintext, and ended if one has ended encryption; see keyless.go.
+	awaitKey, ended bool
 }
 
 // A member describes the encryption keys of another member that responded.
@@ -198,11 +200,12 @@ func (v *memberKeys) countWithRing(ring string, onlyVoters bool) (n int) {
 }
 
 // hasSealedItems reports whether stored items are encrypted with a key ring that at least half of the voters have. own
-// lists this node's rings, and items counts its items per ring ID.
+// lists this node's rings, and items counts its items per ring ID. If hadItems is set, encrypted items have been stored
+// and may have expired, so every ring counts as having items.
 //
 // A ring that fewer voters have does not count. If a cluster has run without its key, the first node that gets the key
 // back would otherwise make all other nodes unready.
-func (v *memberKeys) hasSealedItems(own ringSet, items map[string]int) bool {
+func (v *memberKeys) hasSealedItems(own ringSet, items map[string]int, hadItems bool) bool {
 	rings := slices.Clone(own)
 	for _, m := range v.responded {
 		rings = append(rings, m.rings...)
@@ -212,8 +215,13 @@ func (v *memberKeys) hasSealedItems(own ringSet, items map[string]int) bool {
 		if v.votes && own.has(ring) {
 			holders++
 		}
-		return items[idOf(ring)] > 0 && 2*holders >= v.voters
+		return (hadItems || items[idOf(ring)] > 0) && 2*holders >= v.voters
 	})
+}
+
+// anyHasKey reports whether another responding member has a key file.
+func (v *memberKeys) anyHasKey() bool {
+	return slices.ContainsFunc(v.responded, func(m member) bool { return len(m.rings) > 0 })
 }
 
 // common reports whether all other members have responded and have the given key ring.

@@ -63,7 +63,7 @@ func TestHasSealedItems(t *testing.T) {
 		for _, r := range c.rings[1:] {
 			v.responded = append(v.responded, member{voter: true, rings: parseRings(r)})
 		}
-		if got := v.hasSealedItems(parseRings(c.rings[0]), map[string]int{"used": 1}); got != c.want {
+		if got := v.hasSealedItems(parseRings(c.rings[0]), map[string]int{"used": 1}, false); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
