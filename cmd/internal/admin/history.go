@@ -84,8 +84,10 @@ func (s *Server) sample(ctx context.Context) clusterSample {
 	if err != nil || len(members) == 0 { // If there is no member list, sample only this node.
 		own := s.node.Status()
 		members = []raftstore.Member{{Name: own.Node, Process: own.Process}}
+	} else {
+		members = s.pages.complete(members)
 	}
-	sample := clusterSample{members: map[string][]float64{}, store: sampleStore(s.node)}
+	sample := clusterSample{members: map[string][]float64{}, store: sampleStore(s.node, members)}
 	for _, m := range members {
 		if m.Recent == nil {
 			continue

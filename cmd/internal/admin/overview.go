@@ -248,5 +248,5 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	// Read the status again: the leader may have changed while Members blocked.
-	respond(w, Summarize(s.node.Status(), members))
+	respond(w, Summarize(s.node.Status(), s.pages.complete(members)))
 }

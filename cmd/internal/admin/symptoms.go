@@ -26,10 +26,14 @@ func clientProblems(s raftstore.Status, members []raftstore.Member) (found []loa
 	if len(members) == 0 {
 		members = []raftstore.Member{{Name: s.Node, Process: s.Process}}
 	}
+	isOutage := lacksSecondServer(members)
 	members = slices.DeleteFunc(slices.Clone(members), func(m raftstore.Member) bool { return m.Recent == nil })
 	nodesWith := make(map[loadstats.Problem][]string)
 	for _, m := range members {
 		for _, p := range ClientWarnings(Stats(m.Recent).Warnings) {
+			if p.Kind == symptom.KindLastServer && isOutage { // The proxy's list is not to blame.
+				continue
+			}
 			if nodesWith[p] == nil {
 				found = append(found, p)
 			}
@@ -45,6 +49,17 @@ func clientProblems(s raftstore.Status, members []raftstore.Member) (found []loa
 		}
 	}
 	return found
+}
+
+// lacksSecondServer reports whether there are several members, of which at most one serves clients.
+func lacksSecondServer(members []raftstore.Member) bool {
+	serving := 0
+	for _, m := range members {
+		if m.Reason == "" && (m.Role == raftstore.RoleLeader || m.Role == raftstore.RoleFollower) {
+			serving++
+		}
+	}
+	return len(members) > 1 && serving <= 1
 }
 
 // A FailureRecorder turns a daemon's failed requests into the symptom symptom.FailingRequests, which outlasts the

@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/monitoring/symptom"
+	"github.com/distcache/distcache/raftstore"
 )
 
 func TestFailuresAreRemembered(t *testing.T) {
@@ -37,5 +38,25 @@ func TestFailuresAreRemembered(t *testing.T) {
 				t.Errorf("%s: the symptoms %q remain", name, got)
 			}
 		})
+	}
+}
+
+func TestOutageIsNotBlamedOnAProxysList(t *testing.T) {
+	last := raftstore.Member{Name: "n1", Role: raftstore.RoleLeader}
+	last.Recent = NewRecent(&loadstats.Recent{Warnings: map[string][]string{symptom.KindLastServer: {"update it"}}})
+	up, down := raftstore.Member{Role: raftstore.RoleFollower}, raftstore.Member{Role: raftstore.RoleUnreachable}
+	notReady := raftstore.Member{Role: raftstore.RoleFollower, Reason: "it is catching up"}
+	for name, c := range map[string]struct {
+		others []raftstore.Member
+		want   int
+	}{
+		"another node serves": {[]raftstore.Member{up, down}, 1},
+		"the only member":     {nil, 1},
+		"the others are down": {[]raftstore.Member{down, down}, 0},
+		"one has returned":    {[]raftstore.Member{notReady, down}, 0},
+	} {
+		if got := clientProblems(raftstore.Status{}, append(c.others, last)); len(got) != c.want {
+			t.Errorf("%s: got the warnings %v, want %d", name, got, c.want)
+		}
 	}
 }

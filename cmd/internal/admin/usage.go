@@ -40,16 +40,19 @@ type evictionCounter interface {
 }
 
 // A storeSample holds the size of the store at one time, and the counts of its losses since the node started. Every
-// member applies the same Raft log, so one node's figures describe the whole cluster.
+// member applies the same Raft log, so one node's figures describe the whole cluster. The exception is a write that is
+// refused for lack of memory, which never enters that log.
 type storeSample struct {
 	at                time.Time
 	keys, tlsSessions float64
 	evicted, refused  float64
+	// memoryRefusals maps each reachable member to the number of writes that it has refused for lack of memory.
+	memoryRefusals map[string]uint64
 }
 
 // sampleStore returns the current figures of node's store. It returns nil while the node is not serving, because a node
 // that catches up counts old evictions.
-func sampleStore(node Node) *storeSample {
+func sampleStore(node Node, members []raftstore.Member) *storeSample {
 	s := node.Status()
 	if s.Reason != "" || Leaderless(s) {
 		return nil
@@ -60,11 +63,28 @@ func sampleStore(node Node) *storeSample {
 		_, evicted := counter.Dropped()
 		sample.evicted = float64(evicted)
 	}
-	sample.refused = float64(s.KeyMemoryRefused)
+	sample.memoryRefusals = make(map[string]uint64)
+	for _, m := range members {
+		if !isUnreachable(m) {
+			sample.memoryRefusals[m.Name] = m.KeyMemoryRefused
+		}
+	}
 	for _, d := range s.Databases.List() {
 		sample.refused += float64(d.Refused)
 	}
 	return sample
+}
+
+// refusedSince returns the number of writes that were refused between the sample previous and s. A count starts again
+// when its node restarts or joins another cluster.
+func (s *storeSample) refusedSince(previous *storeSample) float64 {
+	refused := max(0, s.refused-previous.refused)
+	for name, count := range s.memoryRefusals {
+		if before, wasReachable := previous.memoryRefusals[name]; wasReachable && count > before {
+			refused += float64(count - before)
+		}
+	}
+	return refused
 }
 
 // storeSeries returns the time series of History.Store. A rate needs two consecutive samples.
@@ -83,8 +103,7 @@ func storeSeries(samples []clusterSample) map[string][]*float64 {
 		if current != nil && previous != nil {
 			elapsed := current.at.Sub(previous.at).Seconds()
 			evictions[i] = new((current.evicted - previous.evicted) / elapsed)
-			// The count of refusals starts again when the node joins another cluster.
-			refusals[i] = new(max(0, current.refused-previous.refused) / elapsed)
+			refusals[i] = new(current.refusedSince(previous) / elapsed)
 		}
 		previous = current
 	}

@@ -35,7 +35,7 @@ func TestUsageInMemory(t *testing.T) {
 	if want := (Usage{Keys: 2, MaxItems: 2, Bytes: 10}); *o.Usage != want || o.Members[0].Records != 2 {
 		t.Errorf("got %+v and a member with %d keys, want %+v", *o.Usage, o.Members[0].Records, want)
 	}
-	if got := sampleStore(node).evicted; got != 1 {
+	if got := sampleStore(node, nil).evicted; got != 1 {
 		t.Errorf("got %v evictions, want 1", got)
 	}
 }
@@ -59,7 +59,7 @@ func TestStoreHistory(t *testing.T) {
 			node := &evictingNode{evicted: step.evicted}
 			node.status = raftstore.Status{Sessions: 9, Records: keys, Reason: step.reason,
 				Databases: &raftstore.Databases{{Refused: step.refused}}}
-			r.add(clusterSample{store: sampleStore(node)})
+			r.add(clusterSample{store: sampleStore(node, nil)})
 			time.Sleep(historyStep)
 		}
 		for name, want := range map[string]string{
@@ -73,6 +73,31 @@ func TestStoreHistory(t *testing.T) {
 			if string(got) != want {
 				t.Errorf("%s: got %s, want %s", name, got, want)
 			}
+		}
+	})
+}
+
+// TestFollowerChartsTheLeadersRefusals follows the refusals for lack of memory through a restart and a new leader.
+func TestFollowerChartsTheLeadersRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const down = -1
+		member := func(name string, refused int) raftstore.Member {
+			if refused == down {
+				return raftstore.Member{Name: name, Role: raftstore.RoleUnreachable}
+			}
+			return raftstore.Member{Name: name, Process: raftstore.Process{KeyMemoryRefused: uint64(refused)}}
+		}
+		node := &fakeNode{}
+		s := &Server{node: node}
+		for _, refused := range [][2]int{{1000, 0}, {1050, 0}, {down, 10}, {1050, 20}, {0, 25}} {
+			node.members = []raftstore.Member{member("n1", refused[0]), member("n2", refused[1]), member("n3", 0)}
+			s.recorder.add(s.sample(t.Context()))
+			time.Sleep(historyStep)
+		}
+		got, err := json.Marshal(s.recorder.history().Store["refused_writes_per_second"])
+		testutil.OK(t, err)
+		if want := "[null,10,2,2,1]"; string(got) != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	})
 }

@@ -97,7 +97,7 @@ function draw(table, rows, columns, severityOf = () => "") {
 	thead.append(head);
 	if (columns[0][2] === "name") { // Make room for the longest name, and for the mark before it.
 		const longest = Math.max(0, ...rows.map(row => columns[0][1](row).length));
-		head.firstChild.style.width = `clamp(6rem, ${0.55 * longest + 1.5}rem, 16rem)`;
+		head.firstChild.style.width = `clamp(6rem, ${0.55 * longest + 1.5}rem, 12rem)`;
 	}
 	for (const row of rows) {
 		const tr = make("tr", "", {class: severityOf(row)});
@@ -112,17 +112,19 @@ function draw(table, rows, columns, severityOf = () => "") {
 }
 
 const busiest = r => `${r.busiest_client} (${percent(r.busiest_client_part)})`;
-const requests = [
-	["Requests/s", r => count(r.requests_per_second), "medium"],
+// A node cannot tell how many commands a proxy's messages stand for, so only a proxy's page speaks of requests.
+const requestNoun = () => isProxy() ? "Requests" : "Messages";
+const requestColumns = noun => [
+	[noun + "/s", r => count(r.requests_per_second), "medium"],
 	["Hits", hits],
-	["Failed/s", r => r.failures_per_second ? count(r.failures_per_second) : ""],
+	["Failed/s", r => r.failures_per_second ? count(r.failures_per_second) : "", "short"],
 	["p50", r => time(r.p50_seconds)],
 	["p99", r => time(r.p99_seconds)],
 	["Conns", r => count(r.connections)],
 ];
 const busy = [
 	["Log fsync", r => time(r.log_sync_seconds)],
-	["Quorum wait", r => time(r.voters_round_seconds)],
+	["Quorum wait", r => time(r.voters_round_seconds), "short"],
 	["CPU busy", r => percent(r.machine_busy)],
 	["Memory", r => bytes(r.memory_bytes), "medium"],
 ];
@@ -132,9 +134,9 @@ const recent = columns =>
 const members = [
 	["Node", m => m.name, "name"],
 	["State", m => m.state + (m.voter || m.state === "memory" ? "" : ", not a voter"), "wide"],
-	...recent([...requests, ...busy]),
+	...recent([...requestColumns("Messages"), ...busy]),
 	["Keys", m => m.error ? "" : count(m.records ?? 0)],
-	["TLS sessions", m => m.error ? "" : count(Math.max(0, m.sessions - (m.records ?? 0)))],
+	["TLS sessions", m => m.error ? "" : count(Math.max(0, m.sessions - (m.records ?? 0))), "short"],
 	["Lag", m => m.error ? "" : count(m.lag)],
 ];
 const details = [
@@ -173,12 +175,22 @@ function policyOf(d, usage) {
 
 const databases = [
 	["Database", d => d.db],
-	["Keys", d => countOf(d.keys, d.max_keys), "wider"],
-	["Size", d => bytesOf(d.bytes, d.max_bytes), "wider"],
+	["Keys", d => d.keys === undefined ? "" : countOf(d.keys, d.max_keys), "wider"],
+	["Size", d => d.bytes === undefined ? "" : bytesOf(d.bytes, d.max_bytes), "wider"],
 	["Policy", d => d.policy],
-	["Evicted", d => exact(d.evicted)],
+	["Evicted", d => d.evicted === undefined ? "" : exact(d.evicted)],
 	["Refused writes", d => exact(d.refused ?? 0)],
 ];
+
+/**
+ * memoryRefusalRows returns a row of the table "Databases" for the writes that were refused for lack of memory, if any.
+ * Only the leader counts those, and not per database.
+ * @type {(members: {key_memory_refused?: number}[]) => object[]}
+ */
+function memoryRefusalRows(members) {
+	const refused = sum(members.map(m => m.key_memory_refused ?? 0));
+	return refused ? [{db: "any", policy: "refuse when memory is full", refused}] : [];
+}
 
 /**
  * Usage and Database are parts of /v1/overview.
@@ -192,7 +204,13 @@ const databases = [
  */
 
 const nearlyFull = 0.8; // the same threshold as in the warnings of "dc_admin check"
-const nearlyFullWarning = {state: "nearly full", level: "warning"};
+
+/**
+ * fullnessWarning returns the state of a gauge that is above nearlyFull. A limit in bytes is hardly ever reached
+ * exactly, so a gauge is full as soon as it shows 100 %.
+ * @type {(full: number) => {state: string, level: string}}
+ */
+const fullnessWarning = full => ({state: Math.round(100 * full) >= 100 ? "full" : "nearly full", level: "warning"});
 
 /** @type {(used: number, limit?: number) => number} */
 const fraction = (used, limit) => limit ? used / limit : 0;
@@ -205,9 +223,9 @@ function storeGauge(name, amount, used, limit) {
 	if (!limit) return {name, amount, state: "no limit"};
 	const gauge = {name, amount, full: used / limit};
 	if (gauge.full <= nearlyFull) return gauge;
-	const state = used >= limit ? "full" : "nearly full";
+	const {state, level} = fullnessWarning(gauge.full);
 	const warning = `the store is ${state}: ${name.toLowerCase()} ${amount}; at that limit, it evicts`;
-	return {...gauge, state, level: "warning", warning};
+	return {...gauge, state, level, warning};
 }
 
 /**
@@ -223,7 +241,7 @@ function memoryGauges(members) {
 	const amount = bytesOf(fullest.key_memory_bytes, fullest.key_memory_bytes_limit);
 	const gauge = {name: "Key memory", amount, full: fullness(fullest)};
 	if (members.some(m => m.key_memory_full)) return [{...gauge, state: "refusing keys", level: "problem"}];
-	return [gauge.full >= nearlyFull ? {...gauge, ...nearlyFullWarning} : gauge];
+	return [gauge.full >= nearlyFull ? {...gauge, ...fullnessWarning(gauge.full)} : gauge];
 }
 
 /**
@@ -249,12 +267,12 @@ function databaseGauge(d, usage) {
 	const gauge = {name: "Database " + d.db, amount: databaseAmount(d, full), full: hasLimit ? full : undefined};
 	if (d.refusing) return {...gauge, state: "refusing writes", level: "problem"};
 	if (d.evicting) return {...gauge, state: "evicting", level: "warning"};
-	if (d.keep) return d.full > nearlyFull ? {...gauge, ...nearlyFullWarning} : {...gauge, state: "never evicts"};
-	if (d.spared > nearlyFull) return {...gauge, ...nearlyFullWarning};
+	if (d.keep) return {...gauge, ...d.full > nearlyFull ? fullnessWarning(d.full) : {state: "never evicts"}};
+	if (d.spared > nearlyFull) return {...gauge, ...fullnessWarning(full)};
 	// A cache that fills its own limit works as the operator has asked, so its state has no severity. The state must
 	// not depend on d.evicted, which starts again when a node restarts.
 	if (d.full > nearlyFull) return {...gauge, state: "evicts at its limit"};
-	return share > nearlyFull ? {...gauge, ...nearlyFullWarning} : gauge;
+	return share > nearlyFull ? {...gauge, ...fullnessWarning(share)} : gauge;
 }
 
 /** @type {(gauge: Gauge) => HTMLElement} */
@@ -283,26 +301,91 @@ function storeGauges(usage, members) {
 	];
 }
 
+const maxDatabaseBars = 16; // as many as fit on a laptop's first screen
+
+/**
+ * mostUrgentGauges returns the rows of at most maxDatabaseBars databases, in the order of list. It prefers those with a
+ * severity, then the fullest, and then the largest.
+ * @type {(list: Database[], usage: Usage) => Gauge[]}
+ */
+function mostUrgentGauges(list, usage) {
+	const urgency = gauge => ["warning", "problem"].indexOf(gauge.level);
+	const gauges = list.map(d => ({...databaseGauge(d, usage), bytes: d.bytes}));
+	const ranked = [...gauges].sort((a, b) =>
+		urgency(b) - urgency(a) || (b.full ?? 0) - (a.full ?? 0) || b.bytes - a.bytes);
+	return gauges.filter(gauge => ranked.indexOf(gauge) < maxDatabaseBars);
+}
+
 /**
  * showCapacity draws the bars of the store and of its databases.
  * @type {(store: Gauge[], usage: Usage, list: Database[]) => void}
  */
 function showCapacity(store, usage, list) {
 	byId("capacity-section").hidden = false;
-	const databaseRows = list.map(d => drawGauge(databaseGauge(d, usage)));
+	const databaseRows = mostUrgentGauges(list, usage).map(drawGauge);
 	databaseRows[0]?.classList.add("first-database");
 	update(byId("capacity"), ...store.map(drawGauge), ...databaseRows);
+	byId("all-databases").hidden = databaseRows.length === list.length;
+	update(byId("all-databases"), `These are the ${databaseRows.length} fullest of ${list.length} databases. Show all.`);
 }
 
 /**
- * refusalNotice returns the headline's sentence about refused writes, or "" if there are none.
- * @type {(list: Database[], members: {key_memory_full?: boolean}[]) => string}
+ * refusalNotices returns the headline's sentences about writes that memory or a limit refuses.
+ * @type {(list: Database[], members: {key_memory_full?: boolean, key_memory_db?: number,
+ *     key_memory_db_bytes?: number}[]) => string[]}
  */
-function refusalNotice(list, members) {
-	if (members.some(m => m.key_memory_full)) return " New keys are refused.";
-	const refusing = list.filter(d => d.refusing);
-	if (refusing.length > 1) return ` ${refusing.length} databases refuse writes.`;
-	return refusing.length ? ` Database ${refusing[0].db} refuses writes.` : "";
+function refusalNotices(list, members) {
+	const notices = [], full = members.find(m => m.key_memory_full), refusing = list.filter(d => d.refusing);
+	if (full) {
+		const holder = full.key_memory_db_bytes ? `, and database ${full.key_memory_db ?? 0} holds the most` : "";
+		notices.push(`Memory is full${holder}. New keys are refused.`);
+	}
+	if (refusing.length > 1) notices.push(`${refusing.length} databases refuse writes.`);
+	if (refusing.length === 1) notices.push(`Database ${refusing[0].db} refuses writes.`);
+	return notices;
+}
+
+/** @typedef {{node?: string, kind?: string, text: string, warning?: boolean}} Problem */
+
+// For these kinds of problem, the pattern matches a headline that has already said what is wrong.
+const headlinePatterns = {
+	"no-leader": /./, "unreachable": /./, "no-server": /./, "server": /./, "foreign": /./,
+	"not-ready": /not (ready|serving)/, "state": /not (ready|serving)/, "seal": /decrypt/, "capacity": /refuse/,
+};
+const maxNamedNodes = 3, maxProblemNotices = 2;
+
+/**
+ * leadingClause returns what is wrong according to problem p, without the details and the remedy that follow.
+ * @type {(p: Problem) => string}
+ */
+const leadingClause = p => p.kind === "seal" ? "the seal key is missing" : p.text.split(/[:;] /)[0];
+
+/**
+ * problemNotices returns a short sentence for each of the first problems that the headline so far does not explain.
+ * Nodes with the same problem share a sentence.
+ * @type {(problems: Problem[], headlineSoFar: string) => string[]}
+ */
+function problemNotices(problems, headlineSoFar) {
+	const unexplained = problems.filter(p => !p.warning && !headlinePatterns[p.kind]?.test(headlineSoFar));
+	const notices = [...new Set(unexplained.map(leadingClause))].map(clause => {
+		const nodes = [...new Set(unexplained.filter(p => p.node && leadingClause(p) === clause).map(p => p.node))];
+		if (!nodes.length) return `${clause[0].toUpperCase()}${clause.slice(1)}.`;
+		return `${nodes.length > maxNamedNodes ? nodes.length + " nodes" : nodes.sort().join(", ")}: ${clause}.`;
+	});
+	if (notices.length <= maxProblemNotices) return notices;
+	return [...notices.slice(0, maxProblemNotices), "There are more problems."];
+}
+
+/**
+ * describeState returns the headline for the overview o: whether the service works, and what is wrong.
+ * @type {(o: {summary: string, databases?: Database[], members?: object[]}, problems: Problem[]) => string}
+ */
+function describeState(o, problems) {
+	if (worstSeverity(problems) === "warning") {
+		return o.summary + (problems.length === 1 ? " There is 1 warning." : ` There are ${problems.length} warnings.`);
+	}
+	const start = [o.summary, ...refusalNotices(o.databases ?? [], o.members ?? [])].join(" ");
+	return [start, ...problemNotices(problems, start)].join(" ");
 }
 
 /** @type {Record<string, string>} */
@@ -350,12 +433,18 @@ function headline(summary, level) {
 	document.title = marks[level] + pageName;
 }
 
+const maxListedProblems = 8; // Further problems are folded away, so that the nodes stay in sight.
+
 function showProblems(problems) {
 	const line = p => (p.warning ? "Warning: " : "") + (p.node ? p.node + ": " : "") + p.text;
 	const items = problems.length ? problems.map(p => make("li", line(p), {class: severity(p)})) :
 		[make("li", "No problems found.")];
 	update(byId("problems-title"), problems.length > 1 ? `Problems (${problems.length})` : "Problems");
-	update(byId("problems"), ...items);
+	update(byId("problems"), ...items.slice(0, maxListedProblems));
+	const folded = items.slice(maxListedProblems);
+	byId("more-problems-section").hidden = !folded.length;
+	update(byId("more-problems-title"), `${folded.length} more`);
+	update(byId("more-problems"), ...folded);
 }
 
 // lastProblems holds the problems of the last response.
@@ -366,9 +455,7 @@ function show(o) {
 	pageName = "distcache " + (o.servers ? "proxy" : o.node);
 	const store = o.servers ? [] : storeGauges(o.usage, o.members);
 	const problems = [...o.problems, ...store.filter(g => g.warning).map(g => ({text: g.warning, warning: true}))];
-	const level = worstSeverity(problems);
-	const warnings = problems.length === 1 ? " There is 1 warning." : ` There are ${problems.length} warnings.`;
-	headline(o.summary + (level === "warning" ? warnings : refusalNotice(o.databases ?? [], o.members ?? [])), level);
+	headline(describeState(o, problems), worstSeverity(problems));
 	showProblems(problems);
 	lastProblems = problems;
 	if (o.servers) {
@@ -407,12 +494,14 @@ function showCluster(o) {
 	const byName = [...o.members].sort((a, b) => a.name < b.name ? -1 : 1);
 	draw(byId("nodes"), byName, members, m => worstSeverity(o.problems.filter(p => p.node === m.name)));
 	draw(byId("details"), byName, details);
+	byId("messages-note").hidden = false;
 	byId("details-section").hidden = false;
 	byId("databases-section").hidden = !o.databases;
 	const uptime = o.members.find(m => m.name === o.node)?.uptime_seconds ?? 0;
 	update(byId("databases-since"),
 		`Evictions and refused writes are counted since ${o.node} started, ${span(1000 * uptime)} ago.`);
-	draw(byId("databases"), (o.databases ?? []).map(d => ({...d, policy: policyOf(d, o.usage)})), databases);
+	const rows = (o.databases ?? []).map(d => ({...d, policy: policyOf(d, o.usage)}));
+	draw(byId("databases"), [...memoryRefusalRows(o.members), ...rows], databases);
 	showSlowest(o.slowest);
 }
 
@@ -442,11 +531,19 @@ function isTunneled(opened, advertised) {
 	return here.port !== there.port || isLoopback(here) && !isLoopback(there);
 }
 
-// pagesToSwitchTo returns the page URLs of the other reachable members in the overview o.
-function pagesToSwitchTo(o) {
-	const withPage = (o.members ?? []).filter(m => /^https?:/.test(m.page));
-	if (isTunneled(location.href, withPage.find(m => m.name === o.node)?.page)) return [];
-	return withPage.filter(m => !m.error && m.name !== o.node).map(m => m.page);
+/**
+ * pagesToSwitchTo maps the names of the other members in the overview o to the URLs of their pages. It includes the
+ * members that are down, because they may return first. known is the previous result, which has the URLs that this node
+ * has forgotten in a restart.
+ * @type {(o: {node?: string, members?: {name: string, page?: string, error?: string}[]}, known: Map<string, string>) =>
+ *     Map<string, string>}
+ */
+function pagesToSwitchTo(o, known) {
+	const pageOf = m => m.page ?? (m.error && known.get(m.name));
+	const pages = new Map((o.members ?? []).map(m => [m.name, pageOf(m)]).filter(([, page]) => /^https?:/.test(page)));
+	if (isTunneled(location.href, pages.get(o.node))) return new Map();
+	pages.delete(o.node);
+	return pages;
 }
 
 /**
@@ -466,12 +563,12 @@ function probe(page) {
 
 // otherPages holds the result of pagesToSwitchTo at the last successful poll. failingSince is the time of the first
 // failed poll since then, or 0.
-let otherPages = [], lastResponse = Date.now(), failingSince = 0;
+let otherPages = new Map(), lastResponse = Date.now(), failingSince = 0;
 
 // switchPage goes to the first other page that responds, unless this node has responded meanwhile.
 async function switchPage() {
 	try {
-		const page = await Promise.any(otherPages.map(probe));
+		const page = await Promise.any([...otherPages.values()].map(probe));
 		if (failingSince) location.replace(page);
 	} catch { /* No node responds. The next failed poll tries again. */ }
 }
@@ -482,7 +579,7 @@ function showStale(error) {
 	const why = error instanceof TypeError || error.name === "TimeoutError" ? "" : ` (${error.message})`;
 	const silence = `No response from this ${isProxy() ? "proxy" : "node"} since ${clock(lastResponse)}${why}.`;
 	headline(silence + " The data below is out of date." +
-		(otherPages.length ? " Looking for another node that responds." : ""), "problem");
+		(otherPages.size ? " Looking for another node that responds." : ""), "problem");
 	showProblems([{text: silence}, ...lastProblems]);
 }
 
@@ -490,7 +587,7 @@ function showStale(error) {
 async function pollOverview() {
 	try {
 		const o = await fetchJSON("v1/overview");
-		otherPages = pagesToSwitchTo(o);
+		otherPages = pagesToSwitchTo(o, otherPages);
 		show(o);
 		lastResponse = Date.now();
 		failingSince = 0;
@@ -514,8 +611,8 @@ const roundBinary = v => 2 ** Math.ceil(Math.log2(v));
 
 // Each chart is [title, series name, formatter, function that combines the nodes' values into one for the cluster,
 // function that returns the top of the scale for the highest value].
-const plots = [
-	["Requests per second", "requests_per_second", count, sum, roundDecimal],
+const nodePlots = () => [
+	[requestNoun() + " per second", "requests_per_second", count, sum, roundDecimal],
 	["Failures per second", "failures_per_second", count, sum, roundDecimal],
 	["Latency, p99", "p99_seconds", time, highest, roundDecimal],
 	["Log fsync", "log_sync_seconds", time, highest, roundDecimal],
@@ -640,10 +737,11 @@ async function pollCharts() {
 	try {
 		const f = await fetchJSON("v1/figures");
 		byId("protocols-section").hidden = !f.protocols?.length;
-		draw(byId("protocols"), f.protocols ?? [], [["Protocol", p => p.protocol], ...requests]);
+		draw(byId("protocols"), f.protocols ?? [], [["Protocol", p => p.protocol], ...requestColumns(requestNoun())]);
 		const h = isProxy() ? proxyHistory(f.history) : await fetchJSON("v1/history");
 		const steps = Math.max(minChartSpan / h.step_seconds, h.samples);
-		const charts = plots.filter(([, key]) => !isProxy() || !["log_sync_seconds", "disk_bytes_free"].includes(key));
+		const onlyOfNodes = ["log_sync_seconds", "disk_bytes_free"];
+		const charts = nodePlots().filter(([, key]) => !isProxy() || !onlyOfNodes.includes(key));
 		const storeCharts = h.store ? storePlots.map(chart => plotStore(chart, h.store, steps, h.step_seconds)) : [];
 		update(byId("plots"), ...storeCharts, ...charts.map(chart => plot(chart, h.nodes, steps, h.step_seconds)));
 		update(byId("legend"), ...h.samples ? h.nodes.map((n, i) => make("span", n.name, {class: color(i)})) :

@@ -23,7 +23,7 @@ func TestPage(t *testing.T) {
 		return w
 	}
 	served := map[string]string{"/": "text/html"}
-	for _, m := range regexp.MustCompile(`(?:src|href)="([^":]+)"`).FindAllStringSubmatch(get("/").Body.String(), -1) {
+	for _, m := range regexp.MustCompile(`(?:src|href)="([^":#]+)"`).FindAllStringSubmatch(get("/").Body.String(), -1) {
 		served["/"+m[1]] = "text/"
 	}
 	if len(served) != 3 {

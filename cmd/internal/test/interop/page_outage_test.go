@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -94,14 +95,31 @@ const cutOff = `[...document.querySelectorAll("html, h1, p, ul, li, li > *, tbod
 	.filter(e => e.scrollWidth > e.clientWidth + 1 || e.tagName !== "HTML" && e.scrollHeight > e.clientHeight + 1)
 	.map(e => e.tagName + " " + e.innerText.slice(0, 80)).join("\n")`
 
-// checkLayout checks that no text is cut off on a laptop or on a phone. If DISTCACHE_SCREENSHOTS names a directory, it
-// saves both views there under the given name.
+// brokenHeaders is a JavaScript expression that lists the words of column headers that are split across lines, or reach
+// into the next column.
+const brokenHeaders = `[...document.querySelectorAll("thead th")].flatMap(th =>
+	[...th.textContent.matchAll(/\S+/g)].filter(word => {
+		const range = new Range();
+		range.setStart(th.firstChild, word.index);
+		range.setEnd(th.firstChild, word.index + word[0].length);
+		return range.getClientRects().length > 1 ||
+			range.getBoundingClientRect().right > th.getBoundingClientRect().right;
+	})).join(" ")`
+
+// minTableWidth is the width of the narrowest window that shows tables instead of cards, in pixels.
+const minTableWidth = 1153
+
+// checkLayout checks that no text is cut off on a laptop, in a narrow window or on a phone. If DISTCACHE_SCREENSHOTS
+// names a directory, it saves these views there under the given name.
 func (b *browser) checkLayout(name string) {
 	b.t.Helper()
-	for _, width := range []int{390, 1280} {
+	for _, width := range []int{390, minTableWidth, 1280} {
 		b.resize(width, 1000)
 		if texts := b.eval(cutOff); texts != "" {
 			b.t.Errorf("%s: at a width of %d pixels, these are cut off:\n%s", name, width, texts)
+		}
+		if words := b.eval(brokenHeaders); words != "" && width >= minTableWidth {
+			b.t.Errorf("%s: at a width of %d pixels, these headers are broken: %s", name, width, words)
 		}
 		if dir := os.Getenv("DISTCACHE_SCREENSHOTS"); dir != "" {
 			var image struct{ Data []byte }
@@ -154,6 +172,46 @@ func TestPagesWithoutAQuorum(t *testing.T) {
 		t.Errorf("the problems understate the outage: %s", problems)
 	}
 	p.checkLayout("7-no-quorum")
+}
+
+func TestPageMovesToANodeThatReturns(t *testing.T) {
+	p := newPageTest(t)
+	p.open(p.pages[0])
+	p.waitForText("#headline", "serving with 3 of 3 nodes")
+	p.nodes[1].Kill()
+	p.waitForText("#headline", "serving with 2 of 3 nodes")
+	p.nodes[2].Kill()
+	p.waitForText("#headline", "not serving.* are down")
+	// After a restart, only the page remembers where the other nodes were.
+	p.nodes[0].Kill()
+	p.waitForText("#headline", "No response from this node .* Looking for another node")
+	testutil.OK(t, p.nodes[0].Start())
+	p.waitForText("#headline", "not serving.* are down")
+	p.nodes[0].Kill()
+	p.waitForText("#headline", "No response from this node")
+	testutil.OK(t, p.nodes[2].Start())
+	p.waitForURL(p.pages[2])
+}
+
+func TestOnlyAProxysPageCountsRequests(t *testing.T) {
+	p := newPageTest(t)
+	p.open(p.pages[0])
+	p.waitForText("#nodes thead", "Messages/s")
+	p.waitForText("figcaption", "Messages per second")
+	p.waitForText("#messages-note", "a proxy's messages, not its clients' commands")
+	p.open(p.proxyPage)
+	p.waitForText("#protocols thead", "Requests/s")
+	p.waitForText("figcaption", "Requests per second")
+}
+
+func TestHeadlineNamesANearlyFullDisk(t *testing.T) {
+	p := newPageTest(t)
+	testutil.OK(t, p.nodes[1].Stop())
+	p.nodes[1].Command = append(p.nodes[1].Command, "-disk-reserve", "1000000GiB")
+	p.ensureRunning(t)
+	p.open(p.pages[0])
+	p.waitForText("#headline", `^! The cluster is serving with 3 of 3 nodes\. \S+-2: the disk is nearly full\.`)
+	p.checkLayout("9-disk")
 }
 
 func TestHiddenPageNoticesAnOutage(t *testing.T) {
@@ -256,6 +314,14 @@ func TestPageShowsTheMemoryForKeys(t *testing.T) {
 	}
 	p.waitForText("#capacity .problem", `^Key memory .* refusing keys`)
 	p.waitForText("#problems .problem", "new keys are refused")
-	p.waitForText("#headline", `^! .* New keys are refused\.`)
+	p.waitForText("#headline", `^! .* Memory is full.* New keys are refused\.`)
+
+	// Only the leader counts these refusals.
+	follower := (slices.Index(p.nodes, p.waitForLeader(t)) + 1) % len(p.nodes)
+	p.open(p.pages[follower])
+	p.waitForText("#databases tbody", `^any .* memory is full . [1-9]`)
+	testutil.Eventually(t, "the follower's chart shows refusals", func() bool {
+		return p.fill(1, fit) != nil && regexp.MustCompile(`refused writes [0.]*[1-9]`).MatchString(p.text("figure"))
+	})
 	p.checkLayout("8-memory-full")
 }
