@@ -129,7 +129,7 @@ func ProcessProblems(node string, p raftstore.Process) (found []loadstats.Proble
 	}
 	if p.SealTrouble != "" {
 		report := warn
-		if p.Undecryptable > 0 {
+		if p.Undecryptable > 0 || p.SealMissing {
 			report = add
 		}
 		report(kindSeal, "seal key: %s", p.SealTrouble)
