@@ -103,13 +103,14 @@ func TestRoomIsMadeOnlyWhileThatHelps(t *testing.T) {
 			_, id := newCluster(t, 1000)
 			nights := putNights(t, id, 2002, 4, nightBytes)
 			c := &call{options: new(options), stderr: io.Discard, node: connectToNode(t)}
-			_, _, err := c.addBackup(t.Context(), ".", func(context.Context, string) (written backupSummary, err error) {
+			write := func(context.Context, string) (written backupSummary, err error) {
 				if len(test.rooms) > 0 {
 					written.size, err = test.rooms[0], test.err
 					test.rooms = test.rooms[1:]
 				}
 				return written, err
-			})
+			}
+			_, _, err := c.addBackup(t.Context(), ".", write)
 			if (err != nil) != test.fails || test.fails && !errors.Is(err, test.err) {
 				t.Errorf("got the error %v", err)
 			}

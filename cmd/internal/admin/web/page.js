@@ -326,7 +326,7 @@ function showCapacity(store, usage, list) {
 	databaseRows[0]?.classList.add("first-database");
 	update(byId("capacity"), ...store.map(drawGauge), ...databaseRows);
 	byId("all-databases").hidden = databaseRows.length === list.length;
-	update(byId("all-databases"), `These are the ${databaseRows.length} fullest of ${list.length} databases. Show all.`);
+	update(byId("all-databases"), `These are the ${maxDatabaseBars} fullest of ${list.length} databases. Show all.`);
 }
 
 /**

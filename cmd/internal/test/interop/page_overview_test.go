@@ -134,7 +134,8 @@ func TestPageStaysReadableWithManyDatabases(t *testing.T) {
 
 	p.stage(list[40:42], func(int, *raftstore.Member) {})
 	p.waitForText("#databases tbody th", "^40 41$")
-	if text := p.eval("document.body.innerText"); strings.Contains(text, "fullest") || strings.Contains(text, "0 more") {
+	text := p.eval("document.body.innerText")
+	if strings.Contains(text, "fullest") || strings.Contains(text, "0 more") {
 		t.Errorf("the page still offers more: %s", text)
 	}
 }
