@@ -3,6 +3,7 @@ package eviction
 import (
 	"bytes"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 )
 
@@ -20,7 +21,8 @@ const (
 // A Table holds the group and the history of use of each record of one database, in five bytes per record. Its owner
 // identifies records by slots, which are small numbers that it reuses. Time is measured in writes to the database.
 //
-// The zero value is an empty table. Write and Remove need exclusive access. All other methods may run concurrently.
+// The zero value is an empty table. Write, Remove, Move and Truncate need exclusive access. All other methods
+// may run concurrently.
 type Table struct {
 	groups []byte
 	// uses holds the clock at each record's last use, plus the number of its earlier uses. It is accessed atomically.
@@ -55,6 +57,21 @@ func (t *Table) Write(slot int, g Group) {
 func (t *Table) Remove(slot int) {
 	t.records.Add(Group(t.groups[slot]), -1)
 	t.groups[slot] = byte(None)
+}
+
+// Move gives the record in the slot from, and its history, the lower slot to, which must be free.
+func (t *Table) Move(from, to int) {
+	t.groups[to], t.uses[to] = t.groups[from], t.uses[from]
+	t.groups[from] = byte(None)
+}
+
+// Truncate forgets the slots from n on, which must be free. It releases their memory once they are the larger part.
+func (t *Table) Truncate(n int) {
+	n = min(n, len(t.groups))
+	t.groups, t.uses = t.groups[:n], t.uses[:n]
+	if cap(t.uses) > 2*n {
+		t.groups, t.uses = slices.Clone(t.groups), slices.Clone(t.uses)
+	}
 }
 
 // Read notes a use of the record in the slot, and reports whether the use has counted; see burstDivisor.
