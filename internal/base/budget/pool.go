@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
@@ -24,8 +25,10 @@ type Pool struct {
 }
 
 type sharedPool struct {
-	limit       int
-	leasesClaim bool // whether Lease.Grow is like TryTake, because the leases on this pool never wait
+	maxLimit    int
+	available   func() int   // available returns the pool's share of what a Neighbor leaves. It may be nil.
+	kept        atomic.Int64 // the bytes that have been taken with Keep
+	leasesClaim bool         // whether Lease.Grow is like TryTake, because the leases on this pool never wait
 	taken       fair.Quota
 
 	mu      sync.Mutex
@@ -41,10 +44,18 @@ type waiter struct {
 }
 
 // NewPool returns a pool of limit bytes.
-func NewPool(limit int) *Pool { return &Pool{sharedPool: &sharedPool{limit: limit}} }
+func NewPool(limit int) *Pool { return &Pool{sharedPool: &sharedPool{maxLimit: limit}} }
 
-// Limit returns the size of the pool.
-func (p *Pool) Limit() int { return p.limit }
+// Limit returns the current size of the pool.
+func (p *Pool) Limit() int {
+	if p.available == nil {
+		return p.maxLimit
+	}
+	return min(p.maxLimit, p.available()+int(p.kept.Load()))
+}
+
+// MaxLimit returns the size of the pool when it has not shrunk.
+func (p *Pool) MaxLimit() int { return p.maxLimit }
 
 // Used returns the number of bytes that are taken.
 func (p *Pool) Used() int { return p.taken.Used() }
@@ -62,7 +73,7 @@ func (p *Pool) Lease() Lease { return Lease{pool: p} }
 // Take blocks until n bytes are free, and takes them from the pool. The caller must not already hold memory of this
 // pool, and must return the bytes with [Pool.Give]. The error is [ErrBusy] or [ErrTooLarge].
 func (p *Pool) Take(ctx context.Context, n int) error {
-	if n > p.limit {
+	if n > p.Limit() {
 		return ErrTooLarge
 	}
 	var ticket uint64
@@ -77,6 +88,23 @@ func (p *Pool) Take(ctx context.Context, n int) error {
 func (p *Pool) TryTake(n int) bool {
 	var ticket uint64
 	return p.try(n, n, &ticket) || p.claim(n)
+}
+
+// Keep is like TryTake, for long-lived state such as subscriptions. In a pool that has shrunk, these bytes do not
+// reduce the room for requests. The caller must return the bytes with [Pool.GiveKept].
+func (p *Pool) Keep(n int) bool {
+	p.kept.Add(int64(n))
+	ok := p.TryTake(n)
+	if !ok {
+		p.kept.Add(-int64(n))
+	}
+	return ok
+}
+
+// GiveKept returns to the pool n bytes that were obtained from [Pool.Keep].
+func (p *Pool) GiveKept(n int) {
+	p.kept.Add(-int64(n))
+	p.Give(n)
 }
 
 // Give returns to the pool n bytes that were obtained from [Pool.Take], [Pool.TryTake] or [Lease.Detach].
@@ -100,13 +128,14 @@ func (p *Pool) try(n, total int, ticket *uint64) bool {
 		p.tickets++
 		*ticket = p.tickets
 	}
-	behind := len(p.waiters) > 0 && p.waiters[0].ticket < *ticket && total > p.limit/overtakingShare
-	return !behind && p.taken.Take(p.holder, n, p.limit)
+	limit := p.Limit()
+	behind := len(p.waiters) > 0 && p.waiters[0].ticket < *ticket && total > limit/overtakingShare
+	return !behind && p.taken.Take(p.holder, n, limit)
 }
 
 // claim takes n bytes ahead of all waiters, and reports whether it succeeded. If the bytes are not free, it takes them
 // from a client that holds more memory than the caller's client; see [fair.Quota.Claim].
-func (p *Pool) claim(n int) bool { return p.holder != nil && p.taken.Claim(p.holder, n, p.limit) }
+func (p *Pool) claim(n int) bool { return p.holder != nil && p.taken.Claim(p.holder, n, p.Limit()) }
 
 // wait blocks until all older waiters have been served and n bytes are free, and takes those bytes. It returns ErrBusy
 // if ctx is canceled or half of the time until ctx's deadline has passed, and the bytes cannot be claimed then.
@@ -150,7 +179,7 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 func (p *Pool) evictFor(w *waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if at := slices.Index(p.waiters, w); at >= 0 && w.size > p.limit-p.Used() && p.claim(w.size) {
+	if at := slices.Index(p.waiters, w); at >= 0 && w.size > p.Limit()-p.Used() && p.claim(w.size) {
 		p.waiters = slices.Delete(p.waiters, at, at+1)
 		close(w.granted)
 		p.grant()
@@ -159,8 +188,14 @@ func (p *Pool) evictFor(w *waiter) {
 
 // grant serves the oldest waiters for which there is memory. The caller holds mu.
 func (p *Pool) grant() {
-	for len(p.waiters) > 0 && p.taken.Take(p.waiters[0].holder, p.waiters[0].size, p.limit) {
-		close(p.waiters[0].granted)
+	for len(p.waiters) > 0 {
+		w := p.waiters[0]
+		// If the pool has become too small for w, then w runs alone. It would otherwise block all younger waiters.
+		alone := min(p.maxLimit, w.size+int(p.kept.Load()))
+		if !p.taken.Take(w.holder, w.size, max(p.Limit(), alone)) {
+			return
+		}
+		close(w.granted)
 		p.waiters = slices.Delete(p.waiters, 0, 1)
 	}
 }

@@ -176,8 +176,8 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) (isLast bool
 }
 
 // softOutputLimit returns the total bytes of buffered responses above which the server applies backpressure: three
-// quarters of MaxUntaken. Above MaxUntaken itself, the server closes connections.
-func (s *Server) softOutputLimit() int { return s.cfg.MaxUntaken / 4 * 3 }
+// quarters of MaxUntaken, or less if the budget has shrunk. Above MaxUntaken itself, the server closes connections.
+func (s *Server) softOutputLimit() int { return s.budget.Scale(s.cfg.MaxUntaken / 4 * 3) }
 
 // overSoftLimit reports whether the server's buffered responses exceed softOutputLimit.
 func (s *Server) overSoftLimit() bool { return s.counters.untaken.Load() > int64(s.softOutputLimit()) }

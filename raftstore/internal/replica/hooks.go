@@ -15,5 +15,5 @@ type Hooks struct {
 	Started           func(*state.Machine, *raftnode.Node) // called after Raft has started
 	BeforeQuorumCheck func()                               // called before the leader confirms its leadership for reads
 	Space             func() (free, size int64)            // returns the disk's free and total bytes
-	HardMemoryLimit   int64                                // replaces the memory limit of the cgroup, unless it is 0
+	HardMemoryLimit   int64                                // replaces sysmem.HardLimit, unless it is 0
 }

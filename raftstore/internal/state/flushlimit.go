@@ -13,13 +13,14 @@ import "math"
 //     Each flush takes a part of it that is in proportion to maxChanges.
 
 // pagesPerChange is the memory that the process must have per change in a flush, in pages of the state file. A leaf
-// seldom takes more than two pages, so the changes take a quarter of the memory at most.
+// seldom takes more than two pages, so the changes take a quarter of the memory at most. They also take no more than
+// the spare memory; see held.go.
 const pagesPerChange = 8
 
 // maxChanges returns the number of changes above which Apply waits for a flush. The caller must hold m.mu.
 func (m *Machine) maxChanges() int {
 	const unlimited = math.MaxInt32
-	budget := m.opts.MemoryBytes / pagesPerChange
+	budget := min(m.opts.MemoryBytes/pagesPerChange, max(m.SpareBytes(), minSpareBytes)/2)
 	if m.stats.usage.Used <= budget { // No flush can change more leaves than the file has.
 		return unlimited
 	}
