@@ -17,7 +17,7 @@ import (
 //  1. Only a hard limit counts, at which the kernel kills a node. A node survives exceeding a soft limit.
 //  2. Each node shrinks the budget of the commands that it executes; see CommandMemory.
 //  3. The pieces of a large transaction take memory on every member, whichever process executes it. So the leader
-//     refuses the pieces that would not fit; see pieceGate.
+//     refuses the pieces that would not fit on a quorum; see pieceGate.
 //  4. Both always get budget.MinSize. So a full node still takes a command of 4 MiB, or a transaction of twice that.
 
 // commandMemory returns the memory for commands on a node that has the given number of spare bytes.
@@ -30,20 +30,22 @@ func (r *Replica) CommandMemory() int {
 	return int(min(commandMemory(r.State.SpareBytes()), math.MaxInt))
 }
 
-// A pieceGate is a [batch.MemoryAdmission] that also refuses the pieces of transactions for which the members have no memory.
+// A pieceGate is a [batch.MemoryAdmission] that also refuses the pieces of transactions for which the members have no
+// memory.
 type pieceGate struct {
 	batch.MemoryAdmission
 	r *Replica
 }
 
-// Reserve implements [batch.MemoryAdmission]. Pieces need no reservation, because only one large entry is in flight at a time.
+// Reserve implements [batch.MemoryAdmission]. Pieces need no reservation, because only one large entry is in flight at
+// a time.
 func (g pieceGate) Reserve(ops []entry.Op) (bytes int64, err error) {
 	indexes, pieces := g.r.State.PieceDemand(ops)
 	if pieces == 0 {
 		return g.MemoryAdmission.Reserve(ops)
 	}
-	limit := g.r.HardMemoryLimit().Bytes
-	if pieces > commandMemory(state.SpareMemory(limit, indexes)) {
+	limit := g.r.QuorumHardLimit().Bytes // It is 0 if the members of a quorum have reported none.
+	if limit != 0 && pieces > commandMemory(state.SpareMemory(limit, indexes)) {
 		g.r.capacityLog.WarnOf("pieces", "a large transaction was refused, because the keys leave too little memory "+
 			"for it: write less data per transaction, or add memory", "limit", bytesize.Format(limit))
 		return 0, batch.ErrFull
