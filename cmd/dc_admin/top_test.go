@@ -128,3 +128,26 @@ func TestTopKeepsItsLayout(t *testing.T) {
 		}
 	}
 }
+
+func TestTopListsTheLargestDatabases(t *testing.T) {
+	var list []raftstore.Database
+	for db := range 64 {
+		list = append(list, raftstore.Database{DB: uint8(db), Keys: 1, Bytes: int64(db % 4)})
+	}
+
+	lines := shortDatabaseTable(list, false, 100)
+
+	var got []string
+	for _, row := range lines[1 : len(lines)-1] {
+		got = append(got, strings.Fields(row)[0])
+	}
+	if want := strings.Fields("3 7 11 15 19 23 27 31 35 39 43 47 51 55 59 63"); !slices.Equal(got, want) {
+		t.Errorf("the table lists the databases %v, want %v", got, want)
+	}
+	if last := lines[len(lines)-1]; !strings.Contains(last, "and 48 smaller") {
+		t.Errorf("the last line is %q, want the number of the other databases", last)
+	}
+	if lines := shortDatabaseTable(list[:maxTopDatabases], false, 100); len(lines) != 1+maxTopDatabases {
+		t.Errorf("a table of %d databases has %d lines, want a header and one each", maxTopDatabases, len(lines))
+	}
+}
