@@ -265,3 +265,15 @@ func TestCopyToAPasswordPort(t *testing.T) {
 		}
 	}
 }
+
+// TestRecoveryWarnsOfEncryptedPasswords covers "dc_admin recover", which has no key with which to read the names.
+func TestRecoveryWarnsOfEncryptedPasswords(t *testing.T) {
+	testutil.Large(t)
+	dir := t.TempDir()
+	key := filepath.Join(dir, "seal.key")
+	testutil.OK(t, exec.Command(filepath.Join(bin, "dc_admin"), "seal-key", key).Run())
+	n := startRealNode(t, "-seal", key)
+	n.mustRun("access password shop " + filepath.Join(dir, "shop.pw"))
+	n.Kill()
+	n.want("recover -yes -data "+n.Dir, 0, `any passwords that "dc_admin access list" shows are as in`)
+}
