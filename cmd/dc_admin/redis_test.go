@@ -98,10 +98,10 @@ func TestRedisCopyToAnotherDatabase(t *testing.T) {
 	expectRedisFailure(t, "already has keys in database 3", "copy", source, target, "-db", "0", "-target-db", "3")
 	expectRedisFailure(t, "database 0 (4 in the target): 30 failed", "compare", source, target, "-db", "0",
 		"-target-db", "4")
-	expectRedisFailure(t, "nothing was copied: database 20: the source refused SELECT", "copy", source, target,
-		"-db", "20", "-target-db", "4")
-	expectRedisFailure(t, "nothing was copied: database 16: the target refused SELECT", "copy", source, target,
-		"-db", "0", "-target-db", "16")
+	expectRedisFailure(t, "nothing was copied: database 70: the source refused SELECT", "copy", source, target,
+		"-db", "70", "-target-db", "4")
+	expectRedisFailure(t, "nothing was copied: database 64: the target refused SELECT", "copy", source, target,
+		"-db", "0", "-target-db", "64")
 }
 
 func TestRedisCopyRefusesOneCluster(t *testing.T) {
@@ -155,7 +155,7 @@ func TestRedisUsage(t *testing.T) {
 	expectRedisFailure(t, "exactly one number", "copy", "-db", "0,1", "-target-db", "1", at, at)
 	expectRedisFailure(t, "a database number", "copy", "-db", "0", "-target-db", "1,2", at, at)
 	expectRedisFailure(t, "database numbers", "copy", "-db", "-1", at, at)
-	expectRedisFailure(t, "unless -target-db", "copy", "-db", "16,0", at, at)
+	expectRedisFailure(t, "unless -target-db", "copy", "-db", "64,0", at, at)
 	expectRedisFailure(t, `takes "copy" or "compare"`)
 	expectRedisFailure(t, `takes "copy" or "compare"`, "copy", at)
 	expectRedisFailure(t, "the same address", "compare", at, at)

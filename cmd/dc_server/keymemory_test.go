@@ -60,6 +60,7 @@ func TestCheckStoreFits(t *testing.T) {
 		"full disks with -sessions": {large + " -sessions 1000000", fullDisks, false, false},
 		"full disks without limits": {large + " -sessions 0", fullDisks, false, false},
 	} {
+		c.status.KeyMemory = int64(c.status.Sessions) * keymemory.PerKey
 		var log strings.Builder
 		err := parseWith(t, c.flags).checkStoreFits(c.status, slog.New(slog.NewTextHandler(&log, nil)))
 		if (err != nil) != c.fails || (log.Len() > 0) != c.warns {
@@ -81,7 +82,7 @@ func TestCheckWarnsOfASmallMember(t *testing.T) {
 		"equal and full":            {own * 11 / 10, own * 102 / 100, false},
 		"a cluster with -sessions":  {2 * own, 0, false},
 	} {
-		var status raftstore.Status
+		status := raftstore.Status{Role: "follower"}
 		status.KeyMemory, status.KeyMemoryLimit = c.used, c.quorum
 		if log := checkAgainst(t, flags, status); strings.Contains(log, "too little memory") != c.warns {
 			t.Errorf("%s: got the log %q", name, log)

@@ -117,7 +117,7 @@ func TestIgnoredRefusalOfSelectCausesWarning(t *testing.T) {
 		"SELECT 64; RESET; GET a",
 		"SELECT 64; MULTI; SELECT 1; EXEC; GET a",
 		"SELECT 64; PUBLISH news hello",
-		`EVAL "redis.pcall('select', 16)" 0; GET a`,
+		`EVAL "redis.pcall('select', 64)" 0; GET a`,
 	} {
 		send(harmless)
 		if got := p.warnings(); got != "" {
@@ -125,9 +125,9 @@ func TestIgnoredRefusalOfSelectCausesWarning(t *testing.T) {
 		}
 	}
 	for db, commands := range []string{
-		"SELECT 20; GET a",
+		"SELECT 70; GET a",
 		"SELECT 1; SELECT 300; MULTI; SET a b; EXEC",
-		"MULTI; SELECT 2; SELECT 20; EXEC; GET a",
+		"MULTI; SELECT 2; SELECT 70; EXEC; GET a",
 		`SELECT 3; SELECT -1; EVAL "return redis.call('get', 'a')" 0`,
 	} {
 		send(commands)
@@ -199,7 +199,15 @@ func TestExpiringCAIsNamed(t *testing.T) {
 	testutil.OK(t, tlsconf.InitCA(ca, "shop", time.Now().AddDate(-10, 0, 7)))
 	renew(t, ca, tlsconf.Node, "n1")
 	p := startObserved(t, "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(ca, "n1"))
-	p.awaitWarning(`the CA "shop" expires at`)
+	client := dialAdmin(t, p.admins[0])
+	defer client.Close()
+	testutil.Until(t, func() error {
+		status, err := client.Status(t.Context())
+		if problems := fmt.Sprint(admin.Problems(status, nil)); !strings.Contains(problems, `the CA "shop" expires at`) {
+			return fmt.Errorf("got the problems %s and the error %v", problems, err)
+		}
+		return nil
+	})
 }
 
 func TestEvictedSessionsCauseWarning(t *testing.T) {

@@ -36,7 +36,10 @@ func useAsStderr(t *testing.T, f *os.File) {
 	t.Helper()
 	original, err := unix.Dup(unix.Stderr)
 	testutil.OK(t, err)
+	variable := os.Stderr // With "go test -json", this is standard output.
+	os.Stderr = f
 	t.Cleanup(func() {
+		os.Stderr = variable
 		testutil.OK(t, unix.Dup2(original, unix.Stderr))
 		unix.Close(original)
 	})

@@ -127,9 +127,9 @@ func TestCopyReportsWhatDoesNotFit(t *testing.T) {
 
 func TestCopyFailsForDatabaseThatTargetLacks(t *testing.T) {
 	job := Job{Source: startRedis(t), Target: startDistcache(t)}
-	execute(t, job.Source, "SELECT 17; SET login x")
-	if _, err := job.Copy(); err == nil || !strings.Contains(err.Error(), "database 17") {
-		t.Errorf("got %v, want an error about database 17", err)
+	execute(t, job.Source, "SELECT 64; SET login x")
+	if _, err := job.Copy(); err == nil || !strings.Contains(err.Error(), "database 64") {
+		t.Errorf("got %v, want an error about database 64", err)
 	}
 }
 

@@ -37,7 +37,7 @@ func startRedis(t *testing.T, flags ...string) *Conn {
 	testutil.Needs(t, "redis-server")
 	socket := filepath.Join(testutil.ShortDir(t), "redis")
 	server := procs.Process{Name: "redis", Command: []string{"redis-server", "--port", "0", "--unixsocket", socket,
-		"--save", "", "--databases", "20", "--enable-debug-command", "local", "--bind", "127.0.0.1"}}
+		"--save", "", "--databases", "70", "--enable-debug-command", "local", "--bind", "127.0.0.1"}}
 	server.Command = append(server.Command, flags...)
 	server.KillOnCleanup(t)
 	testutil.OK(t, server.Start())

@@ -47,11 +47,12 @@ var keptByWrapper = map[string]bool{
 	"Feed":     true,
 
 	// These carry no data requests, and are found behind the wrapper.
-	"Guide":    true,
-	"Cluster":  true,
-	"Topology": true,
-	"Member":   true,
-	"Guard":    true,
+	"Guide":     true,
+	"Cluster":   true,
+	"Topology":  true,
+	"Member":    true,
+	"Guard":     true,
+	"Databases": true,
 
 	// Requests would bypass the wrapper.
 	"Async":     false,

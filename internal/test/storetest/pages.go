@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/data/collection"
+	"github.com/distcache/distcache/internal/engine/optional"
 	"github.com/distcache/distcache/internal/monitoring/inspect"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
@@ -15,7 +16,12 @@ import (
 // CheckPages returns an error unless the pages that s stores are exactly those that can be reached from its roots.
 // Nothing may write to s during the call, and no paged collection may expire. s must be a node or a store.Memory.
 func CheckPages(ctx context.Context, s store.Keyspace) error {
-	for db := range uint8(wire.Databases) {
+	parts := optional.Of(s)
+	databases, err := parts.CountDatabases(ctx)
+	if err != nil {
+		return err
+	}
+	for db := range uint8(databases) {
 		stored, err := inspect.Of(s).ListPages(ctx, db)
 		if err != nil {
 			return err
