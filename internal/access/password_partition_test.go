@@ -57,21 +57,21 @@ func TestRemovedPasswordAtACutOffFollower(t *testing.T) {
 		e := via(s, "shop", follower)
 		s.setPasswords("shop", newPassword, passwordOf("shop"))
 		const script = "EVAL redis.call('SET',ARGV[1],1)~return~redis.call('GET','k') 0 "
-		scripted, pipelined := e.connect("SELECT 1", script+"before"), e.connect("SELECT 1")
+		scripted, pipelined := e.Connect("SELECT 1", script+"before"), e.Connect("SELECT 1")
 
 		cutFrom.Store(follower.Config.Peer)
 		cutTo.Store(follower.Config.Peer)
 		s.setPasswords("shop", newPassword)
-		root := s.direct("root", leader).connect("SELECT 1", "SET k "+secret)
-		scripted.send(script + "by-script")
-		pipelined.send("GET k", "SET by-pipeline 1")
+		root := s.direct("root", leader).Connect("SELECT 1", "SET k "+secret)
+		scripted.Send(script + "by-script")
+		pipelined.Send("GET k", "SET by-pipeline 1")
 		time.Sleep(50 * time.Millisecond)
 		cutFrom.Store("")
 		time.Sleep(time.Second)
 		cutTo.Store("")
-		if replies := fmt.Sprint(scripted.receive(), pipelined.receive()); strings.Contains(replies, secret) {
+		if replies := fmt.Sprint(scripted.Receive(), pipelined.Receive()); strings.Contains(replies, secret) {
 			t.Errorf("the removed password has read a new value: %s", replies)
 		}
-		root.want("KEYS by-*", "[]")
+		root.Want("KEYS by-*", "[]")
 	})
 }

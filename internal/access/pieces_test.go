@@ -20,14 +20,14 @@ func TestLargeTransactionWithMessages(t *testing.T) {
 	testutil.Large(t)
 	eachRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
-		s.allow("publisher", publisher)
+		s.Allow("publisher", publisher)
 		transaction := func(first, repeated string) []string {
 			large := repeated + " " + strings.Repeat("x", wire.MaxChange/4)
 			return []string{"MULTI", first, large, strings.Replace(large, ":a", ":b", 1),
 				strings.Replace(large, ":a", ":c", 1), strings.Replace(large, ":a", ":d", 1), "exec"}
 		}
-		via(s, "blog").connect("SELECT 3").must(transaction("PUBLISH blog:news refresh", "SET blog:a")...)
-		via(s, "publisher").connect().must(transaction("SPUBLISH blog:news refresh", "PUBLISH blog:a")...)
+		via(s, "blog").Connect("SELECT 3").Must(transaction("PUBLISH blog:news refresh", "SET blog:a")...)
+		via(s, "publisher").Connect().Must(transaction("SPUBLISH blog:news refresh", "PUBLISH blog:a")...)
 		s.wantNoRefusals()
 	})
 }
@@ -36,11 +36,11 @@ func TestLargeTransactionWithMessages(t *testing.T) {
 func TestPiecesOpenNoDatabase(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
-		s.allow("publisher", publisher)
-		publishing, reading := s.proxied("publisher").proxy, s.proxied("reader").proxy
+		s.Allow("publisher", publisher)
+		publishing, reading := s.proxied("publisher").Proxy, s.proxied("reader").Proxy
 		stage := stagedcommit.Stage(stagedcommit.MessagesDB, time.Minute)
 		message := wire.Part{Do: wire.DoPublish, Key: []byte("blog:news")}
-		version, err := publishing.Commit(s.context(), []wire.Part{stage, message})
+		version, err := publishing.Commit(s.Context(), []wire.Part{stage, message})
 		testutil.OK(t, err)
 
 		another := stagedcommit.Stage(stagedcommit.MessagesDB, time.Minute)
@@ -51,17 +51,17 @@ func TestPiecesOpenNoDatabase(t *testing.T) {
 			"another database":        {stagedcommit.Stage(1, time.Minute), message},
 			"a record over its piece": {message, stage},
 		} {
-			if _, err := publishing.Commit(s.context(), slices.Clone(parts)); err != wire.Denied {
+			if _, err := publishing.Commit(s.Context(), slices.Clone(parts)); err != wire.Denied {
 				t.Errorf("%s: got %v, want %v", title, err, wire.Denied)
 			}
 		}
 		discard := []wire.Part{stagedcommit.Discard(&stage)}
-		if _, err := reading.Commit(s.context(), discard); err != wire.Denied {
+		if _, err := reading.Commit(s.Context(), discard); err != wire.Denied {
 			t.Errorf("a client that may not publish got %v, want %v", err, wire.Denied)
 		}
-		_, err = publishing.Commit(s.context(), []wire.Part{stagedcommit.Apply(&stage, version)})
+		_, err = publishing.Commit(s.Context(), []wire.Part{stagedcommit.Apply(&stage, version)})
 		testutil.OK(t, err)
-		_, err = publishing.Commit(s.context(), discard)
+		_, err = publishing.Commit(s.Context(), discard)
 		testutil.OK(t, err)
 	})
 }

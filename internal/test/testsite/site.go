@@ -33,12 +33,13 @@ type Site struct {
 	ChangeRedis   func(*resp.Config)      // if not nil, changes the settings of Redis servers
 	WrapProxyConn func(net.Conn) net.Conn // if not nil, wraps the connections from proxies to nodes
 
-	hosts map[store.Records]*Host
+	// Hosts holds the servers of each store. A test may add servers with settings of its own.
+	Hosts map[store.Records]*Host
 }
 
 // Start starts a cluster of n nodes without access rules. Each function in change modifies every node's configuration.
 func Start(t *testing.T, n int, change ...func(*raftstore.Config)) *Site {
-	s := &Site{T: t, Log: new(testutil.Buffer), hosts: make(map[store.Records]*Host)}
+	s := &Site{T: t, Log: new(testutil.Buffer), Hosts: make(map[store.Records]*Host)}
 	s.Cluster = testcluster.Start(t, n, slices.Insert(change, 0, func(cfg *raftstore.Config) {
 		cfg.Logger, cfg.Heartbeat = Warnings(s.Log), 500*time.Millisecond
 	})...)
@@ -89,7 +90,7 @@ type Host struct {
 
 // Host returns the servers for the store on. If it creates them, they log to log, which may be nil.
 func (s *Site) Host(on store.Records, log *slog.Logger) *Host {
-	if h := s.hosts[on]; h != nil {
+	if h := s.Hosts[on]; h != nil {
 		return h
 	}
 	w, err := server.New(server.Config{Store: on, Logger: log, AllowClear: !s.NoFlush, WatchSessions: true})
@@ -102,6 +103,6 @@ func (s *Site) Host(on store.Records, log *slog.Logger) *Host {
 	testutil.OK(s.T, err)
 	m, err := memcache.New(memcache.Config{Store: on, Logger: log, AllowFlush: !s.NoFlush})
 	testutil.OK(s.T, err)
-	s.hosts[on] = &Host{on, w, r, m}
-	return s.hosts[on]
+	s.Hosts[on] = &Host{on, w, r, m}
+	return s.Hosts[on]
 }
