@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/monitoring/symptom"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/test/workload"
@@ -111,6 +112,7 @@ func TestOneURLPerApplication(t *testing.T) {
 		}
 	}
 	p := startSharedPort(t)
+	p.expectWarnings(symptom.KindOldPassword) // It may outlast the last rotation by a few seconds.
 	for _, a := range tenants {
 		p.admin(t, "access", "allow", a.account, "-db", fmt.Sprint(a.db), "-channels", a.account+":")
 		p.setPasswords(t, a, "the-first-password-of-"+a.account)

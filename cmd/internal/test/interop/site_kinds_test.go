@@ -90,13 +90,13 @@ func djangoSite(db int) func(*testing.T, endpoints) ([]instance, []*sitePage) {
 	}
 }
 
-// fpmConf is a configuration template for PHP-FPM. Five workers are the most that Debian's default pool has.
+// fpmConf is a configuration template for PHP-FPM.
 const fpmConf = `
 error_log = %s/log
 [site]
 listen = %s
 pm = static
-pm.max_children = 5
+pm.max_children = %d
 env[REDIS_PORT] = %s
 `
 
@@ -129,6 +129,13 @@ func lockingPHPSite(t *testing.T, at endpoints) ([]instance, []*sitePage) {
 
 // fpmSite prepares a site whose PHP-FPM has the given additional flags.
 func fpmSite(t *testing.T, at endpoints, flags ...string) ([]instance, []*sitePage) {
+	const workers = 5 // the most that Debian's default pool has
+	instances, url := fpmPool(t, at, workers, flags...)
+	return instances, httpPages(url + "site.php?page=")
+}
+
+// fpmPool prepares a PHP-FPM with one pool and the given additional flags, and returns the URL of testdata/sites.
+func fpmPool(t *testing.T, at endpoints, workers int, flags ...string) (_ []instance, url string) {
 	programs, err := filepath.Glob("/usr/sbin/php-fpm*") // The program's name includes PHP's version.
 	if err != nil || len(programs) == 0 {
 		testutil.Missing(t, "there is no php-fpm in /usr/sbin")
@@ -138,12 +145,12 @@ func fpmSite(t *testing.T, at endpoints, flags ...string) ([]instance, []*sitePa
 		command = append(command, "--allow-to-run-as-root")
 	}
 	fpm := configured(t, "php-fpm", append(command, "--fpm-config"), func(dir, listen string) string {
-		return fmt.Sprintf(fpmConf, dir, listen, port(at.redis))
+		return fmt.Sprintf(fpmConf, dir, listen, workers, port(at.redis))
 	})
 	apache := configured(t, "apache2", []string{"apache2", "-X", "-f"}, func(dir, listen string) string {
 		return fmt.Sprintf(fastCGIConf, dir, listen, fpm.at, siteFile("."))
 	})
-	return []instance{fpm, apache}, httpPages("http://" + apache.at + "/site.php?page=")
+	return []instance{fpm, apache}, "http://" + apache.at + "/"
 }
 
 // installExpress installs Express and its Redis session store, and returns the directory of the modules.
