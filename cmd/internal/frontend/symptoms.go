@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/metrics"
@@ -41,6 +42,7 @@ func (s *Servers) WatchSymptoms(ctx context.Context) {
 		}
 		before = now
 		s.forgetAllowedFlushes(ctx)
+		s.findOldPasswords()
 	}
 }
 
@@ -109,6 +111,26 @@ func (s *Servers) forgetAllowedFlushes(ctx context.Context) {
 			s.Symptoms.Forget(one)
 		}
 	}
+}
+
+// findOldPasswords sets one warning per name that still uses an also-accept password of the cluster.
+func (s *Servers) findOldPasswords() {
+	if s.redis == nil {
+		return
+	}
+	guard := access.GuardOf(s.redis)
+	if guard == nil {
+		return
+	}
+	var list []symptom.Symptom
+	for name, remote := range guard.OldPasswordUsers() {
+		host := "a local process"
+		if tcp, ok := remote.(*net.TCPAddr); ok {
+			host = tcp.IP.String()
+		}
+		list = append(list, symptom.Symptom{Cause: symptom.OldPassword, Client: name + " at " + host})
+	}
+	s.Symptoms.SetConditions(symptom.OldPassword, list)
 }
 
 // collectSymptoms emits the metrics of s.Symptoms.

@@ -36,7 +36,7 @@ func mergeProxies(list []Symptom) (merged []Symptom) {
 // withoutOrigin returns s without the fields that only say where it was seen.
 func (s Symptom) withoutOrigin() Symptom {
 	s.Proxy = ""
-	if s.Cause != Certificate { // A certificate's client is not just an example.
+	if s.Cause != Certificate && s.Cause != OldPassword { // The client of these causes is not just an example.
 		s.Client = ""
 	}
 	return s

@@ -21,7 +21,7 @@ const (
 type Tracker struct {
 	mu         sync.Mutex
 	histories  map[Symptom]*history // The keys have no Client.
-	conditions map[Cause]Symptom
+	conditions map[Cause][]Symptom
 	refusals   map[string]uint64 // the number of refused requests by protocol
 
 	certificates map[string]*certificate // by the client's name
@@ -42,7 +42,7 @@ type history struct {
 func NewTracker() *Tracker {
 	return &Tracker{
 		histories:    make(map[Symptom]*history),
-		conditions:   make(map[Cause]Symptom),
+		conditions:   make(map[Cause][]Symptom),
 		refusals:     make(map[string]uint64),
 		certificates: make(map[string]*certificate),
 		presented:    make(map[Conn]*certificate),
@@ -88,13 +88,18 @@ func (t *Tracker) Forget(s Symptom) {
 
 // SetCondition records whether the lasting condition s holds. It replaces any condition with the same cause.
 func (t *Tracker) SetCondition(s Symptom, holds bool) {
+	if holds {
+		t.SetConditions(s.Cause, []Symptom{s})
+	} else {
+		t.SetConditions(s.Cause, nil)
+	}
+}
+
+// SetConditions replaces the lasting conditions that have the given cause with those in list.
+func (t *Tracker) SetConditions(cause Cause, list []Symptom) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if holds {
-		t.conditions[s.Cause] = s
-	} else {
-		delete(t.conditions, s.Cause)
-	}
+	t.conditions[cause] = list
 }
 
 // CountRefusals counts n refused requests that the protocol's statistics do not count as failed.
@@ -121,7 +126,10 @@ func (t *Tracker) List() []Symptom {
 func (t *Tracker) collect() []Symptom {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	list := slices.AppendSeq(t.expiringCertificates(), maps.Values(t.conditions))
+	list := t.expiringCertificates()
+	for _, conditions := range t.conditions {
+		list = append(list, conditions...)
+	}
 	for s, h := range t.histories {
 		switch {
 		case !isRecent(h.times[0]):
