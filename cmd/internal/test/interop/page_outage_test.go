@@ -297,7 +297,11 @@ func TestPageKeepsASelection(t *testing.T) {
 }
 
 func TestPageShowsTheMemoryForKeys(t *testing.T) {
-	p := newPageTest(t, "-memory-limit", "64MiB")
+	p := newPageTest(t, "-memory-limit", "64MiB", "-timeout", "1m") // Large writes are slow on a busy machine.
+	testutil.OK(t, p.proxies[0].Stop())
+	p.proxies[0].Command = append(p.proxies[0].Command, "-timeout", "1m")
+	testutil.OK(t, p.proxies[0].Start())
+	p.ensureRunning(t)
 	var fit int
 	testutil.Eventually(t, "the node knows its limit", func() bool {
 		status, err := p.nodes[0].Status(t.Context())
@@ -309,19 +313,20 @@ func TestPageShowsTheMemoryForKeys(t *testing.T) {
 	p.waitForText("#capacity .warning", `^Key memory 8\d % .* nearly full$`)
 	p.waitForText("#problems .warning", `8\d% of the keys that fit in memory`)
 	p.checkLayout("8-memory-warning")
-	if p.fill(1, fit) == nil {
-		t.Fatal("no key was refused")
+	if err := p.fill(1, fit); err == nil || !strings.Contains(err.Error(), "OOM") {
+		t.Fatalf("filling the memory ends with %v", err)
 	}
 	p.waitForText("#capacity .problem", `^Key memory .* refusing keys`)
 	p.waitForText("#problems .problem", "new keys are refused")
-	p.waitForText("#headline", `^! .* Memory is full.* New keys are refused\.`)
+	p.waitForText("#headline", `^! .* Memory is full, and database 0 holds the most\. New keys are refused\.`)
 
 	// Only the leader counts these refusals.
 	follower := (slices.Index(p.nodes, p.waitForLeader(t)) + 1) % len(p.nodes)
 	p.open(p.pages[follower])
 	p.waitForText("#databases tbody", `^any .* memory is full . [1-9]`)
 	testutil.Eventually(t, "the follower's chart shows refusals", func() bool {
-		return p.fill(1, fit) != nil && regexp.MustCompile(`refused writes [0.]*[1-9]`).MatchString(p.text("figure"))
+		redisCommand(p.places[0].redis, "SET", "refused", "value")
+		return regexp.MustCompile(`refused writes [0.]*[1-9]`).MatchString(p.text("figure"))
 	})
 	p.checkLayout("8-memory-full")
 }

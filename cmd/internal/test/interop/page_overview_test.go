@@ -61,7 +61,10 @@ func TestRedHeadlineSaysWhatIsWrong(t *testing.T) {
 		change func(i int, m *raftstore.Member)
 	}{
 		{`n1, n2, n3: the disk is nearly full\.`, func(_ int, m *raftstore.Member) { m.DiskTrouble = fullDisk }},
-		{`Memory is full.*\. New keys are refused\.`, func(i int, m *raftstore.Member) { m.KeyMemoryFull = i == 0 }},
+		{`Memory is full\. New keys are refused\.`, func(i int, m *raftstore.Member) { m.KeyMemoryFull = i == 0 }},
+		{`Memory is full, and database 7 holds the most\. New keys are refused\.`, func(i int, m *raftstore.Member) {
+			m.KeyMemoryFull, m.KeyMemoryDB, m.KeyMemoryDBBytes = i == 0, 7, 1<<20
+		}},
 		{`n3: it does not vote\.`, func(i int, m *raftstore.Member) { m.Voter = i < 2 }},
 		{`n1, n2, n3: the seal key is missing\.`, func(_ int, m *raftstore.Member) {
 			m.SealMissing, m.SealTrouble = true, "it has no key file"
