@@ -48,19 +48,31 @@ func (l *lab) newSentinelSite() *sentinelSite {
 	return &sentinelSite{lab: l, router: router, clientHost: hosts[0], sentinelHost: hosts[1], nodeHosts: hosts[2:]}
 }
 
-// startDistcache starts the nodes of b, and waits until each knows the leader.
-func (s *sentinelSite) startDistcache(b build) {
-	cluster, err := daemons.NewCluster(s.serverConfig(b), nodes)
-	s.check(err)
-	for i, h := range s.nodeHosts {
+// newSentinelCluster returns one node for the addresses of each host. It does not start the nodes.
+func newSentinelCluster(config daemons.Config, hosts []host) (daemons.Cluster, error) {
+	// Unlike the flag, the variable is ignored by the releases that do not need it.
+	config.Env = []string{"DC_SERVER_INSECURE_CLIENTS=true"}
+	cluster, err := daemons.NewCluster(config, len(hosts))
+	if err != nil {
+		return nil, err
+	}
+	for i, h := range hosts {
 		cluster[i].Peer = h.address(peerPort)
 	}
+	for i, h := range hosts {
+		cluster[i].Flags("-cluster", cluster.Members(), "-insecure-peer",
+			"-redis", h.address(redisPort), "-sentinel", masterName)
+	}
+	return cluster, nil
+}
+
+// startDistcache starts the nodes of b, and waits until each knows the leader.
+func (s *sentinelSite) startDistcache(b build) {
+	cluster, err := newSentinelCluster(s.serverConfig(b), s.nodeHosts)
+	s.check(err)
 	for i, h := range s.nodeHosts {
 		n := cluster[i]
-		n.Flags("-cluster", cluster.Members(), "-insecure-peer",
-			"-redis", h.address(redisPort), "-sentinel", masterName)
-		// Unlike the flag, the variable is ignored by the releases that do not need it.
-		n.Command = h.command(append([]string{"env", "DC_SERVER_INSECURE_CLIENTS=true"}, n.Command...)...)
+		n.Command = h.command(n.Command...)
 		s.start(&n.Process)
 		s.sentinels = append(s.sentinels, h.address(redisPort))
 	}

@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
@@ -29,6 +31,14 @@ func TestSentinelSkipsWithoutValkey(t *testing.T) {
 	if !strings.HasPrefix(messages.String(), "skipping the comparison with Sentinel: valkey-server") {
 		t.Errorf("got the messages %q", &messages)
 	}
+}
+
+// TestSettingsOfSentinelNodes checks, without root, that dc_server accepts the settings of a sentinelSite's nodes.
+func TestSettingsOfSentinelNodes(t *testing.T) {
+	config := daemons.Config{Program: []string{filepath.Join(buildServer(t), "dc_server")}, Dir: testutil.ShortDir(t)}
+	cluster, err := newSentinelCluster(config, []host{{ip: "192.0.2.1"}, {ip: "192.0.2.2"}, {ip: "192.0.2.3"}})
+	testutil.OK(t, err)
+	daemons.CheckSettings(t, &cluster[0].Process)
 }
 
 // TestPartitionLosses checks that the benchmark finds lost logins where replication is asynchronous, and none where the
