@@ -4,10 +4,10 @@ import (
 	"bytes"
 	_ "embed"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
@@ -44,8 +44,12 @@ func measureShort(l *lab, clients []int, duration time.Duration) {
 			l.start(p)
 			l.until(func() error {
 				l.check(p.Died())
-				_, err := os.Stat(socket)
-				return err
+				// The socket exists before the program serves it. A proxy that started then could consider its
+				// server down, and fail the first request.
+				if !strings.Contains(p.Log(), "started") {
+					return fmt.Errorf("%s has not started:\n%s", program, p.Log())
+				}
+				return nil
 			})
 			return []*procs.Process{p}
 		}
