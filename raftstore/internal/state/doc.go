@@ -18,7 +18,8 @@
 //
 // Each namespace has an index from ID to expiry time and sequence number, and a min-heap by expiry time for expiration
 // and eviction. Records also have a hash order for SCAN (scan.go). An item's data stays in memory until it is flushed.
-// After that, reads use an LRU cache or the state file.
+// After that, reads use an LRU cache or the state file. An index releases the slots of deleted items (shrink.go). The
+// cache, the unflushed data and the size of a flush shrink when the indexes leave little memory (held.go).
 //
 // # The state file
 //
@@ -88,7 +89,8 @@
 // The state file is always a valid Raft snapshot, so taking a snapshot copies no data; see package snapstore. If a
 // follower needs truncated log entries, the leader streams its state file from one read transaction, and the follower
 // installs the file by renaming it (snapshot.go). If that fails before anything has changed, the follower abandons the
-// snapshot and carries on. After a later failure, it stops.
+// snapshot and carries on. After a later failure, it stops. If the snapshot's indexes do not fit beside the old
+// indexes, the follower validates the file without them (fingerprints.go), drops the old indexes, and reads it again.
 //
 // Writes grow the state file while a snapshot or a backup reads it, so a slow reader may be aborted (slowreader.go).
 //

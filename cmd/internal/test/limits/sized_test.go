@@ -3,13 +3,10 @@ package limits
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"os"
-	"os/signal"
 	"slices"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
@@ -42,17 +39,10 @@ type step struct {
 // no data. Three nodes in cgroups of 256 MiB store twice as much data, and go through all steps in a random order.
 // LIMITS_SEED selects the order and the data.
 func TestSizedCluster(t *testing.T) {
-	if os.Getenv("DISTCACHE_LIMITS") == "" {
-		t.Skip("run make limits")
-	}
+	ctx, abort := limitsContext(t)
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LIMITS_SEED"), "1"), 10, 64)
 	testutil.OK(t, err)
 	t.Logf("to repeat this run: make limits RUN=%s SEED=%d", t.Name(), seed)
-	// An interrupted run must remove its cgroups too.
-	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	ctx, abort := context.WithCancelCause(ctx)
-	defer abort(nil)
 	r := &sizedRun{
 		site:    newSite(rand.New(rand.NewPCG(seed, 0))),
 		t:       t,
@@ -61,14 +51,14 @@ func TestSizedCluster(t *testing.T) {
 	}
 	defer func() { t.Logf("requests that were repeated, by error code: %v", r.client.failures) }()
 
-	r.perform(ctx, step{"start and fill the cluster", r.fill})
+	r.cluster.perform(ctx, step{"start and fill the cluster", r.fill})
 	for _, s := range r.shuffledSteps() {
-		r.perform(ctx, s)
-		r.perform(ctx, step{"  compare the changed keys, and refill", r.compareAndRefill})
+		r.cluster.perform(ctx, s)
+		r.cluster.perform(ctx, step{"  compare the changed keys, and refill", r.compareAndRefill})
 	}
-	r.perform(ctx, step{"finish re-encrypting, and drop the old key ring", r.dropOldRing})
-	r.perform(ctx, step{"compare all keys", r.compareAllKeys})
-	r.perform(ctx, step{"compare the members with each other", r.verify})
+	r.cluster.perform(ctx, step{"finish re-encrypting, and drop the old key ring", r.dropOldRing})
+	r.cluster.perform(ctx, step{"compare all keys", r.compareAllKeys})
+	r.cluster.perform(ctx, step{"compare the members with each other", r.verify})
 }
 
 // shuffledSteps returns the steps in a random order.
@@ -90,17 +80,6 @@ func (r *sizedRun) shuffledSteps() []step {
 	// Re-encryption is throttled, and takes as long as most other steps together. So it starts in the first half of the
 	// run, and continues during the later steps.
 	return slices.Insert(steps, r.random.IntN(len(steps)/2), step{"add a key ring", r.addRing})
-}
-
-// perform runs s, and logs the peak of the nodes' anonymous memory. It ends the test if s fails or a node exits.
-func (r *sizedRun) perform(ctx context.Context, s step) {
-	r.t.Helper()
-	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	began := time.Now()
-	err := s.run(stepCtx)
-	r.t.Logf("%5.1f s, peak %3d MiB: %s", time.Since(began).Seconds(), r.cluster.takePeak()>>20, s.name)
-	testutil.OK(r.t, errors.Join(context.Cause(stepCtx), err))
 }
 
 func (r *sizedRun) fill(ctx context.Context) error {

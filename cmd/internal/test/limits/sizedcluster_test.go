@@ -2,9 +2,11 @@ package limits
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -52,6 +54,17 @@ type sizedCluster struct {
 	peakBytes int64 // peakBytes is the most anonymous memory that a node has had since the last call of takePeak.
 }
 
+// limitsContext skips the test unless "make limits" runs it. It returns a context that an interrupt cancels, because an
+// interrupted run must remove its cgroups too.
+func limitsContext(t *testing.T) (ctx context.Context, abort context.CancelCauseFunc) {
+	if os.Getenv("DISTCACHE_LIMITS") == "" {
+		t.Skip("run make limits")
+	}
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	t.Cleanup(stop)
+	return context.WithCancelCause(ctx)
+}
+
 // newSizedCluster prepares a cluster without members. It skips the test if memory limits are impossible.
 func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster {
 	c := &sizedCluster{t: t, parent: parentCgroup(t), dir: testutil.ShortDir(t), abort: abort}
@@ -62,7 +75,7 @@ func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster 
 		t.Skipf("%s is on tmpfs, whose files count as memory: set TMPDIR to a directory on a disk", c.dir)
 	}
 	var err error
-	c.bin, err = testutil.Programs(t.TempDir(), "dc_server", "dc_admin")
+	c.bin, err = testutil.Programs(t.TempDir(), "dc_server", "dc_client", "dc_admin")
 	testutil.OK(t, err)
 	c.keyFile = filepath.Join(c.dir, "seal.key")
 	testutil.OK(t, c.dcAdmin(t.Context(), "seal-key", c.keyFile, "-epoch", sealEpoch))
@@ -144,6 +157,17 @@ func (c *sizedCluster) start(n *sizedNode) error {
 		c.abort(fmt.Errorf("%s has exited unexpectedly", n.Name))
 	})
 	return nil
+}
+
+// perform runs s, and logs the peak of the nodes' anonymous memory. It ends the test if s fails or a node exits.
+func (c *sizedCluster) perform(ctx context.Context, s step) {
+	c.t.Helper()
+	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	began := time.Now()
+	err := s.run(stepCtx)
+	c.t.Logf("%5.1f s, peak %3d MiB: %s", time.Since(began).Seconds(), c.takePeak()>>20, s.name)
+	testutil.OK(c.t, errors.Join(context.Cause(stepCtx), err))
 }
 
 func (c *sizedCluster) recordMemory(anonymousBytes int64) {

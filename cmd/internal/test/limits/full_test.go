@@ -1,0 +1,279 @@
+package limits
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/workload"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// This file tests nodes with default limits, whose keys have taken all the memory that a cgroup of 256 MiB allows them.
+
+// fullFlags are the settings of a fullRun's nodes. The timeouts suit a busy machine.
+var fullFlags = []string{"-heartbeat", "2s", "-timeout", "60s"}
+
+// A fullRun is a cluster whose memory a test fills.
+type fullRun struct {
+	*sizedCluster
+	proxyAddress string // proxyAddress is the Redis listener of a proxy without a memory limit.
+}
+
+// runFull starts a cluster of the given size and a proxy, and performs the steps that plan returns.
+func runFull(t *testing.T, size int, plan func(*fullRun) []step) {
+	ctx, abort := limitsContext(t)
+	r := &fullRun{sizedCluster: newSizedCluster(t, abort)}
+	for i := range size {
+		r.members = append(r.members, r.newNode(fmt.Sprint("n", i+1)))
+	}
+	r.perform(ctx, step{"start the cluster", r.startAll})
+	for _, s := range plan(r) {
+		r.perform(ctx, s)
+	}
+}
+
+func (r *fullRun) startAll(ctx context.Context) error {
+	for _, n := range r.members {
+		n.Flags(append([]string{"-cluster", r.servers().Members(), "-redis", n.redis}, fullFlags...)...)
+		if err := r.start(n); err != nil {
+			return err
+		}
+	}
+	if err := r.awaitServing(ctx); err != nil {
+		return err
+	}
+	addresses, err := procs.FreeAddresses(1)
+	if err != nil {
+		return err
+	}
+	r.proxyAddress = addresses[0]
+	proxy := r.servers().Proxy("proxy", r.bin, "-listen", "UNIX:"+filepath.Join(r.dir, "proxy.sock"),
+		"-redis", r.proxyAddress, "-timeout", "60s")
+	proxy.KillOnCleanup(r.t)
+	if err := proxy.Start(); err != nil {
+		return err
+	}
+	return await(ctx, "the proxy", func() (bool, error) {
+		return sendAll(ctx, r.proxyAddress, []string{"PING"}) == nil, nil
+	})
+}
+
+// TestFullNodeReplacesACache checks that the keys that a cache has lost leave their memory to another database.
+func TestFullNodeReplacesACache(t *testing.T) {
+	const cachedPages = 800_000
+	runFull(t, 1, func(r *fullRun) []step {
+		return []step{
+			{"fill a limited cache", func(ctx context.Context) error {
+				err := r.administer(ctx, r.members[0], "limit", "1", "-max-keys", strconv.Itoa(cachedPages))
+				if err != nil {
+					return err
+				}
+				return r.store(ctx, 1, shortKey, "v", cachedPages)
+			}},
+			{"replace it with logins", func(ctx context.Context) error { return r.fill(ctx, shortKey, cachedPages) }},
+		}
+	})
+}
+
+// TestFullCluster checks that no large write, snapshot or restore kills a node whose memory is full. Long keys take
+// nearly all the memory that they are counted with, so they leave the least.
+func TestFullCluster(t *testing.T) {
+	runFull(t, 3, func(r *fullRun) []step {
+		return []step{
+			{"back up as much as can be restored beside a full store", r.backUp},
+			{"fill the memory", func(ctx context.Context) error { return r.fill(ctx, longKey, 35_000) }},
+			{"log in with another database, and lock a session", r.logIn},
+			{"write large values", r.writeLargeValues},
+			{"commit large transactions", r.commitLargeTransactions},
+			{"let a follower return by snapshot", r.returnBySnapshot},
+			{"restore the backup", r.restore},
+		}
+	})
+}
+
+// shortKey returns the key number n, which is as long as that of a PHP session.
+func shortKey(n int) string { return fmt.Sprintf("PHPREDIS_SESSION:%026d", n) }
+
+func longKey(n int) string { return fmt.Sprintf("%04000d", n) }
+
+// sendAll sends a pipeline on a new connection, and returns the first error.
+func sendAll(ctx context.Context, address string, commands ...[]string) error {
+	conn, err := workload.Dial(address, stepTimeout)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if err := conn.Send(commands...); err != nil {
+		return err
+	}
+	for range commands {
+		if _, err := conn.Receive(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isRefusal reports whether err is an error reply with one of the given codes.
+func isRefusal(err error, codes ...string) bool {
+	reply, _ := errors.AsType[workload.ErrorReply](err)
+	code, _, _ := strings.Cut(string(reply), " ")
+	return slices.Contains(codes, code)
+}
+
+// store stores the first count keys in the database db.
+func (r *fullRun) store(ctx context.Context, db int, key func(int) string, value string, count int) error {
+	const bytesPerCommand = 100_000
+	for n := 0; n < count; {
+		command := []string{"MSET"}
+		for size := 0; size < bytesPerCommand && n < count; n++ {
+			command = append(command, key(n), value)
+			size += len(key(n)) + len(value)
+		}
+		if err := sendAll(ctx, r.proxyAddress, []string{"SELECT", strconv.Itoa(db)}, command); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill stores keys in database 0 until they are refused, which must not happen to the first minKeys.
+func (r *fullRun) fill(ctx context.Context, key func(int) string, minKeys int) error {
+	if err := r.store(ctx, 0, key, "v", minKeys); err != nil {
+		return err
+	}
+	err := r.store(ctx, 0, func(n int) string { return key(minKeys + n) }, "v", minKeys)
+	if !isRefusal(err, "OOM") {
+		return fmt.Errorf("got %v, want new keys to be refused", err)
+	}
+	return nil
+}
+
+func (r *fullRun) backupFile() string { return filepath.Join(r.dir, "backup") }
+
+// restoredKeys is the number of keys in the backup. Together with a full store, they nearly reach a restore's limit.
+const restoredKeys = 6500
+
+func (r *fullRun) backUp(ctx context.Context) error {
+	if err := r.store(ctx, 0, longKey, strings.Repeat("v", 10_000), restoredKeys); err != nil {
+		return err
+	}
+	return r.administer(ctx, r.members[0], "backup", r.backupFile())
+}
+
+func (r *fullRun) restore(ctx context.Context) error {
+	if err := r.administer(ctx, r.members[0], "restore", "-discard", r.backupFile()); err != nil {
+		return err
+	}
+	return r.awaitAll(ctx, "the restored keys", func(s raftstore.Status) bool { return s.Sessions == restoredKeys })
+}
+
+func (r *fullRun) logIn(ctx context.Context) error {
+	return sendAll(ctx, r.proxyAddress, []string{"SET", "session_LOCK", "1", "NX", "EX", "30"},
+		[]string{"SELECT", "1"}, []string{"SET", "login", "alice", "EX", "1440"})
+}
+
+// overload sends a pipeline from each of many clients at once, to each member and then to the proxy. A pipeline may be
+// refused for lack of memory, or time out.
+func (r *fullRun) overload(ctx context.Context, clients int, pipeline func(client int) [][]string) error {
+	for _, address := range append(r.redisAddresses(nil), r.proxyAddress) {
+		group, ctx := errgroup.WithContext(ctx)
+		for client := range clients {
+			group.Go(func() error {
+				err := sendAll(ctx, address, pipeline(client)...)
+				if isRefusal(err, "OOM", "LIMIT", "OVERLOADED", "UNAVAILABLE", "INDOUBT") {
+					return nil
+				}
+				return err
+			})
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeLargeValues overloads the cluster, and then checks that each member still takes a command of nearly 4 MiB.
+func (r *fullRun) writeLargeValues(ctx context.Context) error {
+	value := strings.Repeat("v", 1_000_000)
+	err := r.overload(ctx, 30, func(client int) [][]string { return [][]string{{"SET", longKey(client), value}} })
+	if err != nil {
+		return err
+	}
+	largest := []string{"MSET", longKey(0), value, longKey(1), value, longKey(2), value, longKey(3), value}
+	for _, n := range r.members {
+		if err := sendAll(ctx, n.redis, largest); err != nil {
+			return fmt.Errorf("the largest command at %s: %w", n.Name, err)
+		}
+	}
+	return nil
+}
+
+// commitLargeTransactions sends transactions of 30 MB, and then checks that a transaction of 6 MB still succeeds.
+func (r *fullRun) commitLargeTransactions(ctx context.Context) error {
+	value := strings.Repeat("v", 96_000)
+	rewrite := func(keys int) [][]string {
+		commands := [][]string{{"MULTI"}}
+		for n := range keys {
+			commands = append(commands, []string{"SET", longKey(n), value})
+		}
+		return append(commands, []string{"EXEC"})
+	}
+	if err := r.overload(ctx, 2, func(int) [][]string { return rewrite(300) }); err != nil {
+		return err
+	}
+	return sendAll(ctx, r.proxyAddress, rewrite(60)...)
+}
+
+// returnBySnapshot restarts a follower after the others have dropped the log entries that it lacks.
+func (r *fullRun) returnBySnapshot(ctx context.Context) error {
+	leader, err := daemons.Leader(ctx, r.servers())
+	if err != nil {
+		return err
+	}
+	follower := r.members[slices.IndexFunc(r.members, func(n *sizedNode) bool { return n.Server != leader })]
+	if err := follower.stop(ctx, syscall.SIGTERM); err != nil {
+		return err
+	}
+	if err := r.store(ctx, 0, longKey, "rewritten", 1000); err != nil {
+		return err
+	}
+	for _, n := range r.members {
+		if n == follower {
+			continue
+		}
+		if err := r.administer(ctx, n, "compact", "-purge"); err != nil {
+			return err
+		}
+	}
+	stateFile := filepath.Join(follower.Dir, "state.db")
+	before, err := os.Stat(stateFile)
+	if err != nil {
+		return err
+	}
+	if err := r.start(follower); err != nil {
+		return err
+	}
+	if err := r.awaitServing(ctx); err != nil {
+		return err
+	}
+	after, err := os.Stat(stateFile)
+	if err == nil && os.SameFile(before, after) {
+		return errors.New("the follower has caught up without a snapshot")
+	}
+	return err
+}
