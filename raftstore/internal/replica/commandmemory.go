@@ -20,6 +20,9 @@ import (
 //     refuses the pieces that would not fit on a quorum; see pieceGate.
 //  4. Both always get budget.MinSize. So a full node still takes a command of 4 MiB, or a transaction of twice that.
 
+// transitBytes is the memory for the copies of a transaction's pieces on their way through the Raft log.
+const transitBytes = 16 << 20
+
 // commandMemory returns the memory for commands on a node that has the given number of spare bytes.
 func commandMemory(spare int64) int64 {
 	return max(budget.MinSize, spare-spare%(1<<20)) // With whole MiB, the result seldom changes during a command.
@@ -45,7 +48,7 @@ func (g pieceGate) Reserve(ops []entry.Op) (bytes int64, err error) {
 		return g.MemoryAdmission.Reserve(ops)
 	}
 	limit := g.r.QuorumHardLimit().Bytes // It is 0 if the members of a quorum have reported none.
-	if limit != 0 && pieces > commandMemory(state.SpareMemory(limit, indexes)) {
+	if limit != 0 && pieces > commandMemory(state.SpareMemory(limit, indexes))-transitBytes {
 		g.r.capacityLog.WarnOf("pieces", "a large transaction was refused, because the keys leave too little memory "+
 			"for it: write less data per transaction, or add memory", "limit", bytesize.Format(limit))
 		return 0, batch.ErrFull

@@ -19,9 +19,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-func TestLargeCommandsGetWhatIsLeft(t *testing.T) { checkCommandMemory(t, 49, 49, 17) }
+func TestLargeCommandsGetWhatIsLeft(t *testing.T) { checkCommandMemory(t, 49, 49, 11) }
 
-func TestFullNodeKeepsTheSmallestBudget(t *testing.T) { checkCommandMemory(t, 0, 40, 13) }
+func TestFullNodeKeepsTheSmallestBudget(t *testing.T) { checkCommandMemory(t, 0, 40, 8) }
 
 // checkCommandMemory starts a node with leftMiB of spare memory, and stages pieces of 1 MB until it refuses one. Each
 // piece counts three times.

@@ -19,7 +19,7 @@
 // Each namespace has an index from ID to expiry time and sequence number, and a min-heap by expiry time for expiration
 // and eviction. Records also have a hash order for SCAN (scan.go). An item's data stays in memory until it is flushed.
 // After that, reads use an LRU cache or the state file. An index releases the slots of deleted items (shrink.go). The
-// cache, the unflushed data and the size of a flush shrink when the indexes leave little memory (held.go).
+// cache, the unflushed data, a flush and the change feed shrink when the indexes leave little memory (held.go).
 //
 // # The state file
 //

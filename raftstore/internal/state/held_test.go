@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"math"
+	"runtime/metrics"
 	"testing"
 	"time"
 
@@ -73,5 +74,43 @@ func TestApplyWaitsSoonerOnAFullNode(t *testing.T) {
 		if got := m.mustFlush(encode(newestHeader)); got != want {
 			t.Errorf("with a limit of %d bytes: mustFlush = %t, want %t", hardLimit, got, want)
 		}
+	}
+}
+
+func TestOnlyLargeEntriesOnAFullNodeWaitForTheCollector(t *testing.T) {
+	collections := []metrics.Sample{{Name: "/gc/cycles/forced:gc-cycles"}}
+	for _, c := range []struct {
+		hardLimit int64
+		size      int
+		want      uint64
+	}{{1, largeEntryBytes, 1}, {1, largeEntryBytes / 2, 0}, {1 << 30, largeEntryBytes, 0}} {
+		m := newMachine(t, Options{HardLimit: c.hardLimit})
+		metrics.Read(collections)
+		before := collections[0].Value.Uint64()
+		applyNext(t, m, newestHeader, changeOf(partOf(wire.DoStore, "page", make([]byte, c.size), 0)))
+		metrics.Read(collections)
+		if got := collections[0].Value.Uint64() - before; got != c.want {
+			t.Errorf("%d bytes under a limit of %d: got %d collections, want %d", c.size, c.hardLimit, got, c.want)
+		}
+	}
+}
+
+// TestFeedShrinksOnAFullNode checks that the change feed yields its memory, but still holds two large messages.
+func TestFeedShrinksOnAFullNode(t *testing.T) {
+	o := manualFlush
+	o.HardLimit = 1
+	m := newMachine(t, o)
+	publish := func(count, size int) {
+		for range count {
+			applyNext(t, m, newestHeader, changeOf(partOf(wire.DoPublish, "news", make([]byte, size), 0)))
+		}
+	}
+	publish(50, 100_000)
+	if got := m.feed.Stats().Bytes; got > minFeedBytes+200_000 {
+		t.Errorf("the feed takes %d bytes, want about %d", got, minFeedBytes)
+	}
+	publish(2, 4_000_000)
+	if got := m.feed.Stats().Bytes; got < 8_000_000 {
+		t.Errorf("the feed takes %d bytes, want both large messages", got)
 	}
 }

@@ -252,6 +252,19 @@ func TestLargeEntriesInMemory(t *testing.T) {
 	}
 }
 
+func TestCacheShrinksWithTheSpareMemory(t *testing.T) {
+	for spare, want := range map[int64]int{-1: 2, 5 << 20: 5, 1 << 30: 8} {
+		l := openWithFiles(t, newMemoryLog(), Options{SpareMemory: func() int64 { return spare }})
+		for _, e := range entries(1, 10) {
+			e.Data = make([]byte, 1<<20)
+			testutil.OK(t, l.StoreLog(e))
+		}
+		if got := len(l.cache); got != want {
+			t.Errorf("with %d spare bytes, %d entries are cached, want %d", spare, got, want)
+		}
+	}
+}
+
 // TestNewestEntries checks the entry cache by applying random appends and deletions, and comparing the Log with an
 // uncached reference log.
 func TestNewestEntries(t *testing.T) {

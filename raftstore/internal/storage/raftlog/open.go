@@ -45,6 +45,8 @@ type Options struct {
 	Fail func(error) // Fail, if not nil, is called when a disk error forces the node to stop.
 	// Wrote, if not nil, is called after each write with the size of its entries and its duration.
 	Wrote func(bytes int, took time.Duration)
+	// SpareMemory, if not nil, returns how many bytes the cache of recent entries may take. It must not block.
+	SpareMemory func() int64
 
 	// OpenFiles opens the storage backend. If nil, the package's OpenFiles function is used.
 	OpenFiles func(path string, opts Options) (Files, error)

@@ -15,6 +15,8 @@ const (
 	// Raft replicates and applies entries soon after it stores them.
 	maxCachedEntries = 128
 	maxCachedBytes   = 8 << 20
+	// minCachedBytes replaces maxCachedBytes on a node that has no spare memory.
+	minCachedBytes = 2 << 20
 )
 
 // writeLoop is the background goroutine of the write-behind scheme described in the package comment. Each iteration
@@ -116,11 +118,15 @@ func (l *Log) addToCache(es []*raft.Log) {
 // trimCache evicts the oldest entries beyond maxCachedEntries or maxCachedBytes, but never an entry that is not yet on
 // disk. l.mu must be held.
 func (l *Log) trimCache() {
+	maxBytes := maxCachedBytes
+	if l.spareMemory != nil {
+		maxBytes = int(min(max(l.spareMemory(), minCachedBytes), maxCachedBytes))
+	}
 	first, bytes := len(l.cache), 0
 	for first > 0 {
 		kept := len(l.cache) - first
 		keepsAllUnsynced := kept >= l.numUnsynced
-		isFull := kept >= maxCachedEntries || bytes >= maxCachedBytes
+		isFull := kept >= maxCachedEntries || bytes >= maxBytes
 		if keepsAllUnsynced && isFull {
 			break
 		}
