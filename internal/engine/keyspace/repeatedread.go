@@ -3,6 +3,7 @@ package keyspace
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire/store"
@@ -29,7 +30,8 @@ const minRepeatedRead = 64
 // A longRead lists what the next attempt of a batch reads first. The zero value lists nothing.
 type longRead struct {
 	names  []store.Name
-	values []store.Name // the subset of names whose values are read too
+	values []store.Name  // the subset of names whose values are read too
+	took   time.Duration // the duration of the latest repeated read
 	// isForbidden is true if the batch must never repeat a read.
 	isForbidden bool
 	// hasLostToWriters is true if an attempt has failed although it began with all its records. Expiry alone does not
@@ -72,6 +74,8 @@ func (b *batch) repeatLongRead() {
 		b.needsAllValues = false
 		return
 	}
+	began := time.Now()
+	defer func() { r.took = time.Since(began) }()
 	if b.read(r.names, 0) != nil {
 		return
 	}
@@ -79,7 +83,7 @@ func (b *batch) repeatLongRead() {
 		e := b.entry(n)
 		e.wantsValue, e.leftOut = true, !e.hasValue
 	}
-	_ = b.completeWideRead(r.names, store.Values)
+	_ = b.completeWideRead(b.records.entries, store.Values)
 }
 
 // withoutRepeated returns names without the records that the repeated read has found. The failed attempt did not ask
