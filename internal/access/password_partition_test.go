@@ -9,7 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // A stallingNetwork delays the traffic to some peer addresses, without closing the connections.
@@ -65,7 +69,8 @@ func TestRemovedPasswordAtACutOffFollower(t *testing.T) {
 		root := s.direct("root", leader).Connect("SELECT 1", "SET k "+secret)
 		scripted.Send(script + "by-script")
 		pipelined.Send("GET k", "SET by-pipeline 1")
-		time.Sleep(50 * time.Millisecond)
+		// The follower stops waiting for the rules after half a lease, and the leader declines much older requests.
+		time.Sleep(access.Lease * 3 / 4)
 		cutFrom.Store("")
 		time.Sleep(time.Second)
 		cutTo.Store("")
@@ -73,5 +78,25 @@ func TestRemovedPasswordAtACutOffFollower(t *testing.T) {
 			t.Errorf("the removed password has read a new value: %s", replies)
 		}
 		root.Want("KEYS by-*", "[]")
+	})
+}
+
+// TestRemovedPasswordWhileWaitingAtAFollower removes a password while its command waits for the lock of a key.
+func TestRemovedPasswordWhileWaitingAtAFollower(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 2)
+		shop := s.passwordAtNode("shop").Connect()
+		first, root := s.direct("root", s.Followers()[0]).Connect(), s.direct("root", s.Leader()).raw()
+		release := root.reserve(store.Name{Key: "n"})
+		first.Send("INCR n")
+		time.Sleep(10 * time.Millisecond)
+		shop.Send("INCR n")
+		time.Sleep(10 * time.Millisecond)
+		s.setPasswords("shop", newPassword)
+		_, err := s.Followers()[0].AccessGuard().Policy(s.Context()) // This renews the lease.
+		testutil.OK(t, err)
+		root.want(release, wire.OK)
+		shop.Receive() // The reply is an error, or the end of the connection.
+		s.direct("root").Connect().Want("GET n", "1")
 	})
 }
