@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/data/eviction"
 	"github.com/distcache/distcache/internal/data/keymemory"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
@@ -36,6 +37,14 @@ func TestQuorumCapacity(t *testing.T) {
 			t.Errorf("%s: got %d, want %d", name, got.Bytes, tc.want)
 		}
 	}
+}
+
+func TestNonvotersDoNotDecideTheCapacity(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		if got := startLeader(t, nil).voters(); len(got) != 3 {
+			t.Errorf("the capacity depends on %v", got)
+		}
+	})
 }
 
 // modelKeys is the capacity of a modelStore in short keys. It is that of a node with 64 MiB.
@@ -282,6 +291,17 @@ func TestReleasedLocksReturnThePool(t *testing.T) {
 	for range wire.Databases { // The other databases stay idle.
 		s.judge(keyIfAbsent(0, time.Minute), 0)
 	}
+	s.wantLocks(t, keyIfAbsent(0, time.Minute), 70)
+}
+
+func TestOldKeysDoNotCountWhenMemoryFillsAgain(t *testing.T) {
+	s := fullOfBots()
+	s.store(keptKey(1))
+	for _, item := range allGroups(wire.Databases-2, lastShortGroup+1) {
+		s.store(item)
+	}
+	s.apply(key(0, 24*time.Hour), -modelKeys/10)
+	s.store(keptKey(1))
 	s.wantLocks(t, keyIfAbsent(0, time.Minute), 70)
 }
 

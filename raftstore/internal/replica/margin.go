@@ -40,11 +40,15 @@ func (l *marginLedger) add(items []state.NewItem) {
 	}
 }
 
-// settle forgets the keys that have left the database db, whose groups now have the given sizes.
-func (l *marginLedger) settle(db uint8, sizes *eviction.Sizes, inFlight int64) {
+// settleNext forgets the keys that have left one database. It visits the databases in turn, so that idle databases
+// return their part of the pool.
+func (l *marginLedger) settleNext(index keyIndex, inFlight int64) {
+	db := l.next
+	l.next = (db + 1) % wire.Databases
 	if l.databases[db] == nil {
 		return
 	}
+	sizes := index.GroupSizes(db)
 	for g := range eviction.Groups {
 		account := &l.databases[db][g]
 		left := account.left(sizes.Of(g), inFlight)
@@ -56,16 +60,6 @@ func (l *marginLedger) settle(db uint8, sizes *eviction.Sizes, inFlight int64) {
 	}
 }
 
-// settleNext settles the databases in turn, one per call, so that idle databases return their part of the pool.
-func (l *marginLedger) settleNext(index keyIndex, inFlight int64) {
-	db := l.next
-	l.next = (db + 1) % wire.Databases
-	if l.databases[db] != nil {
-		sizes := index.GroupSizes(db)
-		l.settle(db, &sizes, inFlight)
-	}
-}
-
 // A marginUse is the use of the last margin that matters for one new key, in bytes.
 type marginUse struct {
 	group int64 // by the key's group in its database
@@ -73,7 +67,7 @@ type marginUse struct {
 	total int64 // by all databases
 }
 
-// useBy returns the use that matters for item, as it would be after settle.
+// useBy returns the use that matters for item, as if its database had just been settled.
 func (l *marginLedger) useBy(item state.NewItem, sizes *eviction.Sizes, inFlight int64) marginUse {
 	use := marginUse{total: l.total}
 	if l.databases[item.DB] == nil {

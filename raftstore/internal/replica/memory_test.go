@@ -137,6 +137,10 @@ func TestMarginsOfFullMemory(t *testing.T) {
 		setLimit(t, s, 2, raftstore.Limit{Keep: true}) // A full store accepts a limit.
 		fillUp(t, s, 2, "job")
 		wantPercent("kept keys", 105)
+		if got := s.Status(); got.KeyMemoryDB != 1 || got.KeyMemoryDBBytes < capacity || got.KeyMemorySmall != "" {
+			t.Errorf("the status names database %d with %d bytes, and warns %q", got.KeyMemoryDB, got.KeyMemoryDBBytes,
+				got.KeyMemorySmall)
+		}
 
 		redis := rafttest.DialRedis(t, s)
 		for _, ttl := range []string{"EX 30", "EX 600", "PX 86400000"} {
@@ -228,10 +232,6 @@ func largeMemory(cfg *raftstore.Config) { cfg.KeyMemory = 2 * keysThatFit * keym
 // manyKeys is a number of keys that fit in largeMemory, but not in smallMemory.
 const manyKeys = keysThatFit * 3 / 2
 
-func smallMemberWarning(n *testcluster.Node) string {
-	return testhook.Of(n.Store).Replica.SmallMemberWarning()
-}
-
 func TestSmallMemberCostsNoKey(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, largeMemory, func(cfg *raftstore.Config) { cfg.MaxBytes = 1 << 30 })
@@ -239,7 +239,7 @@ func TestSmallMemberCostsNoKey(t *testing.T) {
 		smallMemory(&small.Config)
 		small.Restart()
 		time.Sleep(3 * time.Second)
-		if got := smallMemberWarning(large); got != "" {
+		if got := large.Status().KeyMemorySmall; got != "" {
 			t.Errorf("the keys fit, but the warning is %q", got)
 		}
 		testutil.OK(t, tryKeys(t, large.Store, 0, "login", manyKeys))
@@ -252,7 +252,7 @@ func TestSmallMemberCostsNoKey(t *testing.T) {
 			if keys++; large.Len() != keys {
 				t.Errorf("%s: %d of %d keys are left", when, large.Len(), keys)
 			}
-			if got := smallMemberWarning(large); !strings.Contains(got, small.Config.Name+" has room for only") {
+			if got := large.Status().KeyMemorySmall; !strings.Contains(got, small.Config.Name+" has room for only") {
 				t.Errorf("%s: the warning is %q", when, got)
 			}
 		}
