@@ -203,7 +203,8 @@ func TestExpiringCAIsNamed(t *testing.T) {
 	defer client.Close()
 	testutil.Until(t, func() error {
 		status, err := client.Status(t.Context())
-		if problems := fmt.Sprint(admin.Problems(status, nil)); !strings.Contains(problems, `the CA "shop" expires at`) {
+		problems := fmt.Sprint(admin.Problems(status, nil))
+		if !strings.Contains(problems, `the CA "shop" expires at`) {
 			return fmt.Errorf("got the problems %s and the error %v", problems, err)
 		}
 		return nil

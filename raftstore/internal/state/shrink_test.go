@@ -97,7 +97,8 @@ func TestShrinkingChangesNothing(t *testing.T) {
 
 			changeKeys(t, m, shuffled[len(kept):], store) // This takes all remaining free slots.
 			changeKeys(t, m, numbers, eraseKey)
-			if m.Bytes() != 0 || len(scanAll(t, m)) != 0 || *m.c.spaces[Records].index.uses.Records() != (eviction.Sizes{}) {
+			sizes := *m.c.spaces[Records].index.uses.Records()
+			if m.Bytes() != 0 || len(scanAll(t, m)) != 0 || sizes != (eviction.Sizes{}) {
 				t.Error("items are left after all have been deleted")
 			}
 		})

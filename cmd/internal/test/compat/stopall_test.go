@@ -33,7 +33,7 @@ type oldSetup struct {
 	before, after string // the directories of the programs
 	isSealed      bool   // whether the nodes have a seal key and the wal log
 	isFull        bool   // whether the cluster evicts
-	isHeld        bool   // whether n1 has -hold-level, which keeps a new cluster of the last release at firstLevel
+	isHeld        bool   // whether n1 has -hold-level, which keeps a new cluster of the last release below oldestLevel
 }
 
 // fullLimit is the number of records at which a full cluster evicts.
@@ -59,7 +59,7 @@ func (o oldSetup) start(t *testing.T) *oldCluster {
 		s.Flags(flags...)
 	}
 	c.start(c.servers...)
-	c.level = firstLevel
+	c.level = oldestLevel - 1
 	if !o.isHeld {
 		c.waitForNewestLevel()
 		c.level = max(c.newestLevel(c.servers[0]), firstLevel)
