@@ -231,6 +231,7 @@ func BenchmarkEvent(b *testing.B) {
 // TestLargestEntryFitsSmallestRing uses messages of which only one fits in a chunk of the minimum capacity.
 func TestLargestEntryFitsSmallestRing(t *testing.T) {
 	r := newRing(t, minRingBytes)
+	r.SetSpare(0)
 	p := wire.Part{Do: wire.DoPublish, Record: wire.Record{Value: make([]byte, chunkBytes/2)}}
 	sealed := make([]byte, len(p.Value)+sealAllowance)
 	for range MaxEntryBytes / EventBytes(&p) {

@@ -84,6 +84,9 @@ type Ring struct {
 	timer   *time.Timer // calls age; nil while there is no chunk
 	period  int         // number of times that the timer has fired
 	closed  bool
+
+	spareBytes   int // see SetSpare
+	largestEntry int // the most bytes of events that one entry has had
 }
 
 // A chunk holds consecutive records. A record is either the start of an entry or an event:
@@ -147,7 +150,8 @@ type Stats struct {
 // NewRing returns an empty ring that uses at most maxBytes. Its floor is the end of the entry with the given index and
 // stamp. The caller must close the ring after use.
 func NewRing(maxBytes int, index, stamp uint64) *Ring {
-	return &Ring{maxBytes: maxBytes, last: wire.Position{Index: index, Stamp: stamp, Number: endOfEntry}}
+	return &Ring{maxBytes: maxBytes, spareBytes: maxBytes,
+		last: wire.Position{Index: index, Stamp: stamp, Number: endOfEntry}}
 }
 
 // Add adds an event about a record or a session to the current entry. It copies key, and the codes of the
@@ -191,6 +195,7 @@ func (r *Ring) Commit(index, stamp uint64) {
 }
 
 func (r *Ring) appendEntry(index, stamp uint64) {
+	r.largestEntry = max(r.largestEntry, len(r.pending))
 	c := r.chunkFor(entrySize, nil)
 	c.buf = binary.LittleEndian.AppendUint64(append(c.buf, entryTag), index)
 	c.buf = binary.LittleEndian.AppendUint64(c.buf, stamp)
@@ -221,7 +226,7 @@ func (r *Ring) chunkFor(size int, events []byte) *chunk {
 		tail.next = c
 	}
 	r.chunks = append(r.chunks, c)
-	for r.stats.Bytes += cap(c.buf); r.stats.Bytes > r.maxBytes && len(r.chunks) > 1; {
+	for r.stats.Bytes += cap(c.buf); r.stats.Bytes > r.limit() && len(r.chunks) > 1; {
 		r.discardOldest()
 	}
 	if r.timer == nil {

@@ -50,7 +50,6 @@ func (m *Machine) emit(kind wire.Kinds, at Space, id []byte, codes ...notify.Cod
 // publish adds the message in p to the feed.
 func (m *Machine) publish(p *entry.Part) {
 	m.feed.AddMessage(p.DB, p.Key, p.Value, p.Sealed)
-	m.largestMessage = max(m.largestMessage, len(p.Value))
 	if id, err := seal.RingOf(p.Value); p.Sealed && err == nil {
 		m.messageRings[id] = m.c.applied + 1
 	}

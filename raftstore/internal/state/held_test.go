@@ -106,8 +106,8 @@ func TestFeedShrinksOnAFullNode(t *testing.T) {
 		}
 	}
 	publish(50, 100_000)
-	if got := m.feed.Stats().Bytes; got > minFeedBytes+200_000 {
-		t.Errorf("the feed takes %d bytes, want about %d", got, minFeedBytes)
+	if got := m.feed.Stats().Bytes; got > 3<<20+200_000 {
+		t.Errorf("the feed takes %d bytes, want about 3 MiB", got)
 	}
 	publish(2, 4_000_000)
 	if got := m.feed.Stats().Bytes; got < 8_000_000 {
