@@ -304,11 +304,11 @@ function storeGauges(usage, members) {
 const maxDatabaseBars = 16; // as many as fit on a laptop's first screen
 
 /**
- * mostUrgentGauges returns the rows of at most maxDatabaseBars databases, in the order of list. It prefers those with a
+ * urgentGauges returns the rows of at most maxDatabaseBars databases, in the order of list. It prefers those with a
  * severity, then the fullest, and then the largest.
  * @type {(list: Database[], usage: Usage) => Gauge[]}
  */
-function mostUrgentGauges(list, usage) {
+function urgentGauges(list, usage) {
 	const urgency = gauge => ["warning", "problem"].indexOf(gauge.level);
 	const gauges = list.map(d => ({...databaseGauge(d, usage), bytes: d.bytes}));
 	const ranked = [...gauges].sort((a, b) =>
@@ -322,7 +322,7 @@ function mostUrgentGauges(list, usage) {
  */
 function showCapacity(store, usage, list) {
 	byId("capacity-section").hidden = false;
-	const databaseRows = mostUrgentGauges(list, usage).map(drawGauge);
+	const databaseRows = urgentGauges(list, usage).map(drawGauge);
 	databaseRows[0]?.classList.add("first-database");
 	update(byId("capacity"), ...store.map(drawGauge), ...databaseRows);
 	byId("all-databases").hidden = databaseRows.length === list.length;
