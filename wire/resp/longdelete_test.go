@@ -108,10 +108,9 @@ func TestLongDeleteInAnOutage(t *testing.T) {
 			t.Errorf("got %q within the timeout, want UNAVAILABLE", got)
 		}
 		r.endAfter(time.Second)
-		c = r.dial() // A node that has had no leader for so long has ended its connections.
 		c.Send(longCommand("DEL", "a", "b"))
 		c.do("", ":2")
-	}, likeDaemons)
+	}, likeDaemons, keepConnections)
 }
 
 func TestDeleteTakesTheLargestReplyOfKeys(t *testing.T) {

@@ -63,6 +63,20 @@ func onEveryServer(t *testing.T, test func(*testing.T, *outageRig), configure ..
 // likeDaemons gives a server the default settings of dc_server and dc_client, apart from the length of the wait.
 func likeDaemons(cfg *resp.Config) { cfg.OutageWait, cfg.QueueWait = 0, outageWait }
 
+// keepConnections stops a node's server from ending its connections for the lack of a leader. It does that after the
+// request timeout, which is about when beginAndNotice returns.
+func keepConnections(cfg *resp.Config) {
+	if n, ok := cfg.Store.(hookedNode); ok {
+		cfg.Store = neverAbsentNode{n}
+	}
+}
+
+// A neverAbsentNode is a serve.Member that never reports the lack of a leader.
+type neverAbsentNode struct{ hookedNode }
+
+func (neverAbsentNode) HasOtherVoters() bool       { return true }
+func (neverAbsentNode) LeaderlessSince() time.Time { return time.Time{} }
+
 // newOutageRig starts a cluster and a Redis server. Unless configure changes that, all commands wait.
 func newOutageRig(t *testing.T, where string, configure ...func(*resp.Config)) *outageRig {
 	r := &outageRig{t: t}

@@ -95,7 +95,7 @@ func TestWhichCommandsWait(t *testing.T) {
 		if n := refusals(r.server)["UNAVAILABLE"]; n != 11 {
 			t.Errorf("%d refusals are counted as UNAVAILABLE, want 11", n)
 		}
-	}, likeDaemons)
+	}, likeDaemons, keepConnections)
 }
 
 func refusals(s *resp.Server) map[string]uint64 {
