@@ -124,8 +124,8 @@ const requestColumns = noun => [
 ];
 const busy = [
 	["Log fsync", r => time(r.log_sync_seconds)],
-	["Quorum wait", r => time(r.voters_round_seconds), "short"],
-	["CPU busy", r => percent(r.machine_busy)],
+	["Quorum wait", r => time(r.voters_round_seconds)],
+	["CPU busy", r => percent(r.machine_busy), "short"],
 	["Memory", r => bytes(r.memory_bytes), "medium"],
 ];
 const recent = columns =>
