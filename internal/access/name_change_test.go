@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/wire/resp"
@@ -123,8 +124,10 @@ func TestConnectionCountsForItsNewName(t *testing.T) {
 		for range maxConns {
 			shop.Connect(auth("blog"))
 		}
+		synctest.Wait()
 		blog.anonymous().Want(auth("blog"), "-ERR max number of clients")
 		for range maxConns / 2 {
+			synctest.Wait() // A connection that was refused or has given way keeps its slot until it has ended.
 			shop.Connect("GET k")
 		}
 	})
