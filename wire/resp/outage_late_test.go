@@ -281,19 +281,11 @@ func TestResentWriteReportsItsOutcome(t *testing.T) {
 	})
 }
 
-// A hiddenNode keeps a server from finding its node, so the server ends no connection when the node has no leader.
-type hiddenNode struct{ store.Wide }
-
-func (hiddenNode) Unwrap() store.Store { return nil }
-
-func (h hiddenNode) Ready() error { return store.Ready(h.Wide) }
-
 // TestRefusedWriteFailsItsFollowers lets a write time out behind a read, before it has started. The write behind it has
 // a later deadline, but must not be executed without it.
 func TestRefusedWriteFailsItsFollowers(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		hideNode := func(cfg *resp.Config) { cfg.Store = hiddenNode{cfg.Store.(store.Wide)} }
-		r := newOutageRig(t, "follower", likeDaemons, hideNode)
+		r := newOutageRig(t, "follower", likeDaemons, keepConnections)
 		c := r.dial()
 		r.beginAndNotice()
 		c.sendAll("KEYS *;SET order v")
