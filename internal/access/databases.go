@@ -26,8 +26,11 @@ func (c *Client) SetKnownDatabases(n int) {
 	c.update(func() { c.knowsHighDatabases = n > codec.LowDatabases })
 }
 
-// hasHighDatabases reports whether r names a high database.
+// hasHighDatabases reports whether r names a high database, or has another field that needs the same cluster level.
 func (r *Rule) hasHighDatabases() bool {
+	if r.PrivateChannels || len(r.Serves) > 0 {
+		return true
+	}
 	isHigh := func(db int) bool { return db >= codec.LowDatabases }
 	return slices.ContainsFunc(r.Write.Databases, isHigh) || slices.ContainsFunc(r.Read.Databases, isHigh)
 }
