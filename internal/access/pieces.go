@@ -19,5 +19,5 @@ func (r *Rights) MayStageMessages(p *wire.Part, isFirst bool) bool {
 		return false
 	}
 	handlesPiece := isFirst && stagedcommit.IsStage(p) || stagedcommit.IsApply(p) || stagedcommit.IsDiscard(p)
-	return handlesPiece && (r.Unrestricted() || len(r.grants[Write].channels) > 0)
+	return handlesPiece && (r.Unrestricted() || len(r.grants[Write].channels)+len(r.privateRules) > 0)
 }

@@ -167,7 +167,7 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 	})
 	if err != nil {
 		memory.give(cc.conn.Budget(), scopesSize(scopes))
-		return feedRefusal(err)
+		return cc.feedRefusal(err)
 	}
 	return reply.OK
 }

@@ -40,6 +40,7 @@ func (h *Hub) confirmRules(ctx context.Context) error {
 		if h.policy != nil || !policy.IsZero() {
 			h.cfg.OnRulesChanged()
 			h.wakeAll()
+			h.Counts.renewAfter(0) // The nodes may now store a proxy's counts under other keys.
 		}
 		h.policy = policy
 	}

@@ -33,25 +33,29 @@ type message struct {
 func (m *message) size() int { return len(m.channel) + len(m.data) }
 
 // Publish sends data to the subscribers of channel when the transaction commits. db is 0 for an ordinary channel and
-// ShardDB for a sharded channel. Publish copies its arguments. It fails, without effect, with an error of
-// [codec.CheckWidePart], ErrNoMessages, ErrTooLarge or [budget.ErrBusy].
+// ShardDB for a sharded channel. If channel is private for the client, Publish uses its stored name. Publish copies its
+// arguments. It fails, without effect, with an error of [codec.CheckWidePart], wire.Denied, ErrNoMessages, ErrTooLarge
+// or [budget.ErrBusy].
 func (t *Tx) Publish(db uint8, channel, data []byte) error {
-	b, p := t.b, wire.Part{Do: wire.DoPublish, DB: db, Key: channel, Record: wire.Record{Value: data}}
-	if err := codec.CheckWidePart(&p); err != nil {
+	db, prefix, err := t.Rights().Channel(db, string(channel), access.Write)
+	if err != nil {
 		return err
 	}
-	if err := t.Rights().Channel(string(channel), access.Write); err != nil {
+	stored := make([]byte, 0, len(prefix)+len(channel))
+	stored = append(append(stored, prefix...), channel...)
+	b, p := t.b, wire.Part{Do: wire.DoPublish, DB: db, Key: stored, Record: wire.Record{Value: data}}
+	if err := codec.CheckWidePart(&p); err != nil {
 		return err
 	}
 	if !b.supports(wideRequests) {
 		return cmp.Or(b.failed, ErrNoMessages)
 	}
-	if err := t.reserveWrite(len(channel) + len(data)); err != nil {
+	if err := t.reserveWrite(len(stored) + len(data)); err != nil {
 		return err
 	}
 	b.writes++
-	b.messages = append(b.messages, message{db, bytes.Clone(channel), bytes.Clone(data), b.writes})
-	b.producedBytes += len(channel) + len(data)
+	b.messages = append(b.messages, message{db, stored, bytes.Clone(data), b.writes})
+	b.producedBytes += len(stored) + len(data)
 	b.memory.overhead += entryCost + undoCost
 	t.undo = append(t.undo, entry{published: true})
 	return nil

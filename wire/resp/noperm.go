@@ -1,0 +1,102 @@
+package resp
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
+
+// This file words the reply to a command that the cluster's access rules do not allow.
+
+// maxQuotedChannel limits the bytes of a channel's name that an error reply repeats.
+const maxQuotedChannel = 64
+
+// quoteChannel describes a channel for an error reply to the client that has named it. The result is printable ASCII.
+func quoteChannel(channel string) string {
+	if len(channel) > maxQuotedChannel {
+		return "the channel " + strconv.QuoteToASCII(channel[:maxQuotedChannel]) + "..."
+	}
+	return "the channel " + strconv.QuoteToASCII(channel)
+}
+
+// noAccess returns the reply to a client that is refused the described thing, such as "this command". The reply lists
+// the client's databases, because the usual mistake is a URL without a number. A proxy knows them only for a client
+// with a password.
+func (cc *clientConn) noAccess(refused string) reply.Static {
+	text := "the cluster's access rules do not allow " + refused
+	if rights := cc.rights(); !rights.Unrestricted() && rights.HasAny() {
+		text += "; this client " + describeDatabases(rights)
+	}
+	return reply.CodedError("NOPERM", text+"; the log of the node or proxy says what the client lacks")
+}
+
+// describeDatabases says which databases a client with the given rights may use.
+func describeDatabases(rights *access.Rights) string {
+	var writable, readOnly []string
+	for db := range uint8(wire.Databases) {
+		if rights.MayUseDatabase(db, access.Write) {
+			writable = append(writable, strconv.Itoa(int(db)))
+		} else if rights.MayUseDatabase(db, access.Read) {
+			readOnly = append(readOnly, strconv.Itoa(int(db)))
+		}
+	}
+	var parts []string
+	if len(writable) > 0 {
+		parts = append(parts, "may use "+listDatabases(writable))
+	}
+	if len(readOnly) > 0 {
+		parts = append(parts, "may read "+listDatabases(readOnly))
+	}
+	switch text := strings.Join(parts, " and "); {
+	case text == "":
+		return "has no database"
+	case rights.MayUseDatabase(0, access.Read):
+		return text
+	default:
+		return text + " (a URL without a number selects database 0)"
+	}
+}
+
+func listDatabases(numbers []string) string {
+	if len(numbers) == 1 {
+		return "database " + numbers[0]
+	}
+	return "databases " + strings.Join(numbers, ", ")
+}
+
+// noAccess returns the reply to the command, which has failed with wire.Denied.
+func (c *call) noAccess() reply.Static {
+	switch {
+	case c.refusedChannel != "":
+		return c.client.noAccess(c.refusedChannel)
+	case c.isPublish(): // A node has refused this proxy.
+		return c.client.noAccess(quoteChannel(string(c.Args[1])))
+	}
+	return c.client.noAccess(thisCommand)
+}
+
+// thisCommand is the argument of clientConn.noAccess for a refusal that concerns no channel.
+const thisCommand = "this command"
+
+// A refusedName is the error wire.Denied for a subscription to a channel or pattern.
+type refusedName string
+
+func (refusedName) Error() string { return wire.Denied.Error() }
+func (refusedName) Unwrap() error { return wire.Denied }
+
+// describeRefused returns the argument of clientConn.noAccess for a subscription to names, which has failed with err.
+func describeRefused(err error, names [][]byte) string {
+	if name, ok := err.(refusedName); ok {
+		return quoteChannel(string(name))
+	}
+	// A node has refused this proxy, and does not say for which name.
+	first := quoteChannel(string(names[0]))
+	if len(names) == 1 {
+		return first
+	}
+	return fmt.Sprintf("%s, or another of the %d in this command", first, len(names))
+}
