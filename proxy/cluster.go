@@ -50,6 +50,10 @@ func (p *Proxy) takeCensus() (c census) {
 // updateHome switches the proxy to another group of servers if a rule in home.go requires it. The caller must hold
 // p.mu.
 func (p *Proxy) updateHome(now time.Time) {
+	if p.parent != nil {
+		p.followParent()
+		return
+	}
 	t := homeTiming{startup: p.timing.interval, followAfter: p.timing.followAfter, redial: p.cfg.Timeout}
 	p.applyDecision(chooseHome(p.home, p.takeCensus(), now, t))
 }
@@ -65,6 +69,7 @@ func (p *Proxy) applyDecision(d decision) {
 	if d.reason == "" {
 		return
 	}
+	p.publishHome()
 	switch group := d.home.group; {
 	case previous != independent:
 		p.cfg.Logger.Warn("switching to another cluster", "cluster", describeGroup(group), "previous", previous,
@@ -101,7 +106,7 @@ func (p *Proxy) noteCluster(u *upstream, c clusterid.Info) {
 	}
 	u.cluster, u.reportedAt = c, time.Now()
 	if cur := p.current.Load(); cur != nil && cur == u.link && p.home.group == independent {
-		if group := p.home.groupOf(c); group != independent {
+		if group := p.home.groupOf(c); group != independent && p.mayMoveWith(u) {
 			p.applyDecision(p.home.moveTo(group, time.Now(), "the server in use has become one of its nodes"))
 		}
 	}

@@ -82,6 +82,7 @@ func (p *Proxy) markConnected(u *upstream, l *link) {
 	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
+	p.announceReachable(u.server.Name)
 }
 
 // markTried records that the first attempt to connect to the server u has finished. The caller must hold p.mu.

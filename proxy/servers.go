@@ -18,8 +18,20 @@ func (p *Proxy) SetServers(servers []Server) error {
 		return err
 	}
 	p.mu.Lock()
+	moved := p.replaceServers(servers)
+	if twin := p.twin.Load(); twin != nil {
+		twin.mu.Lock()
+		moved = append(moved, twin.replaceServers(servers)...)
+		twin.mu.Unlock()
+	}
+	p.mu.Unlock()
+	p.resend(moved) // Each call knows its own proxy.
+	return nil
+}
+
+// replaceServers replaces the list of servers, and returns the result of selectServer. The caller must hold p.mu.
+func (p *Proxy) replaceServers(servers []Server) (moved []*call) {
 	if p.closed {
-		p.mu.Unlock()
 		return nil
 	}
 	before := slices.Clone(p.upstreams)
@@ -39,10 +51,7 @@ func (p *Proxy) SetServers(servers []Server) error {
 	}
 	p.upstreams = append(p.upstreams, before...)
 	p.reindex()
-	moved := p.selectServer()
-	p.mu.Unlock()
-	p.resend(moved)
-	return nil
+	return p.selectServer()
 }
 
 // Trouble returns a channel that receives a value after a server connection is lost or cannot be established. Use it as

@@ -39,6 +39,15 @@ type ServerStatus struct {
 
 // Status returns the current state of the proxy and its servers. It is safe for concurrent use.
 func (p *Proxy) Status() Status {
+	s := p.ownStatus()
+	if twin := p.twin.Load(); twin != nil {
+		s.addTwin(twin.ownStatus())
+	}
+	return s
+}
+
+// ownStatus is like Status, but leaves out the twin.
+func (p *Proxy) ownStatus() Status {
 	s := Status{Refused: p.refused.Load(), Again: p.retried.Load(), Unknown: p.unknown.Load()}
 	p.mu.Lock()
 	defer p.mu.Unlock()

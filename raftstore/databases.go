@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/engine/optional"
@@ -49,7 +50,7 @@ func (s *Store) checkDatabase(ctx context.Context, db uint8) error {
 func (s *Store) requireHighDatabases(ctx context.Context) error {
 	n, err := s.countDatabases(ctx)
 	if err == nil && n < wire.Databases {
-		return refuse("%v", access.ErrNoHighDatabases)
+		return fmt.Errorf("%w: %w", ErrRefused, access.ErrNoHighDatabases)
 	}
 	return err
 }

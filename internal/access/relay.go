@@ -25,10 +25,14 @@ func (g *Guard) Relayed(name, role string) *Client {
 	id := identity{name, tlsconf.Role(role)}
 	g.accountsMu.Lock()
 	defer g.accountsMu.Unlock()
-	a := g.accountOf(id)
+	a := g.accountOf(id.unmarked())
 	a.left = time.Now()
-	if a.relayed == nil {
-		a.relayed = &Client{guard: g, identity: id, account: a}
+	relayed := &a.relayed
+	if id.isMarked() {
+		relayed = &a.relayedMarked
 	}
-	return a.relayed
+	if *relayed == nil {
+		*relayed = &Client{guard: g, identity: id, account: a}
+	}
+	return *relayed
 }
