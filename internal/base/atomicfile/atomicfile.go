@@ -83,10 +83,27 @@ func (f *File) sync() error {
 func (f *File) Stored() int64 { return f.written }
 
 // Commit fsyncs the temporary file, renames it to the destination path, and fsyncs the directory.
-func (f *File) Commit() error {
+func (f *File) Commit() error { return f.commit(os.Rename) }
+
+// CommitNew is like Commit, but fails with [fs.ErrExist] instead of replacing a file. Of several concurrent calls for
+// one destination only one succeeds, unless the file system has no hard links.
+func (f *File) CommitNew() error {
+	return f.commit(func(from, to string) error {
+		err := os.Link(from, to)
+		if err == nil || errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		if _, err := os.Lstat(to); err == nil {
+			return fs.ErrExist
+		}
+		return os.Rename(from, to)
+	})
+}
+
+func (f *File) commit(publish func(from, to string) error) error {
 	err := f.sync()
 	if err == nil {
-		err = os.Rename(f.Name(), f.path)
+		err = publish(f.Name(), f.path)
 	}
 	if err != nil {
 		return err
@@ -98,7 +115,7 @@ func (f *File) Commit() error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Close closes the file, and removes it if it was not committed.
+// Close closes the file, and removes its temporary name.
 func (f *File) Close() error {
 	err := f.File.Close()
 	_ = os.Remove(f.Name()) // fails harmlessly after Commit has renamed the file
