@@ -48,9 +48,6 @@ func measureGrowth(records recordIndex, op *entry.Op) (g growth, ok bool) {
 	g.records = records
 	switch op.Kind {
 	case entry.Store:
-		if string(op.ID) == internalkey.Access && !op.Reseal {
-			break
-		}
 		g.add(&entry.Part{Reseal: op.Reseal,
 			Part: wire.Part{Do: wire.DoStore, Key: op.ID, If: op.If, Record: wire.Record{Value: op.Data}}})
 	case entry.Change:
@@ -71,8 +68,9 @@ func measureGrowth(records recordIndex, op *entry.Op) (g growth, ok bool) {
 // count as shrinking the data, because the space is freed only later.
 func (g *growth) add(p *entry.Part) {
 	g.publishes = g.publishes || p.Do == wire.DoPublish
-	changesLimit := p.DB == 0 && internalkey.IsLimit(p.Key) && !p.Reseal
-	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || changesLimit {
+	isSetting := internalkey.IsLimit(p.Key) || string(p.Key) == internalkey.Access
+	changesSetting := p.DB == 0 && isSetting && !p.Reseal
+	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || changesSetting {
 		return
 	}
 	// The error can be ignored: a failed state machine reports every record as missing, and applies no more writes.
