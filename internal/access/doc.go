@@ -27,7 +27,7 @@
 //     yet, does not serve by outdated rules. This costs no availability, because the request itself needs the leader.
 //  3. A refused request has no effect. Its error is [wire.Denied], and the Guard logs and counts the refusal.
 //  4. A reserved key is refused unless rights.go names it, so a new kind of internal record starts out protected.
-//  5. Only [Guard.Change] writes the policy's record. Only a proxy that checks passwords can read it.
+//  5. Only the Guard's own methods write the policy's record. Only a proxy that checks passwords can read it.
 //  6. The node checks a write again until it is applied, with [Guard.CheckWrite]. A server without a Guard gets no
 //     service from a node that has rules; see [Guard.CheckServer].
 package access

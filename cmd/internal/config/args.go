@@ -61,10 +61,21 @@ func (s *Set) splitArgs(args []string) (flags []flagArg, operands []string) {
 	return flags, operands
 }
 
+// Removed adds advice to the error for the named flag, which no longer exists.
+func (s *Set) Removed(name, advice string) {
+	if s.removed == nil {
+		s.removed = make(map[string]string)
+	}
+	s.removed[name] = advice
+}
+
 // setArg sets the flag that arg names.
 func (s *Set) setArg(arg flagArg) error {
 	f := s.flags[arg.name]
 	if f == nil {
+		if advice := s.removed[arg.name]; advice != "" {
+			return fmt.Errorf("unknown flag -%s: %s", arg.name, advice)
+		}
 		if nearest := s.nearestFlag(arg.name); nearest != "" {
 			return fmt.Errorf("unknown flag -%s: did you mean -%s?", arg.name, nearest)
 		}

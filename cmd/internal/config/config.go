@@ -129,6 +129,7 @@ type Set struct {
 	intro    string
 	groups   []*group
 	flags    map[string]*value
+	removed  map[string]string // the advice for each flag that no longer exists
 	file     string
 	template bool // -settings was given: print a configuration template and exit
 	// source is the input that is being parsed: the command line, the environment or the configuration file.

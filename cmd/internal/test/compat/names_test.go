@@ -31,6 +31,9 @@ import (
 
 const namesFile = "names"
 
+// deliberatelyRemoved lists the last release's names that are gone. The upgrade notes say what replaces each.
+var deliberatelyRemoved = []string{"dc_admin access -check-passwords"}
+
 // TestNames checks that every name in the last release's manual that scripts, configuration files or monitoring may
 // rely on still exists: flags, settings, admin routes, JSON fields, metrics and exit statuses. New names are allowed.
 func TestNames(t *testing.T) {
@@ -64,7 +67,7 @@ func compareWithLastRelease(t *testing.T, now []string) {
 		if runtime.GOOS != "linux" && strings.HasSuffix(line, "field recent.memory_bytes") {
 			continue // This field comes from /proc.
 		}
-		if !slices.Contains(now, line) {
+		if !slices.Contains(now, line) && !slices.Contains(deliberatelyRemoved, line) {
 			t.Errorf("removed or changed since %s: %s", last.Version, line)
 		}
 	}
