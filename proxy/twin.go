@@ -33,7 +33,8 @@ func (p proxyExtension) PasswordTwin() store.Records {
 	cfg.Logger = cfg.Logger.With("for", "passwords")
 	cfg.Servers = nil
 	for _, u := range p.upstreams {
-		if !u.removed {
+		// Closing a twin that has servers would wait for goroutines that need p.mu.
+		if !u.removed && !p.closed {
 			cfg.Servers = append(cfg.Servers, u.server)
 		}
 	}
