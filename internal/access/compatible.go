@@ -63,6 +63,14 @@ func (p *Policy) NeedsLevel17() bool {
 	return false
 }
 
+// cannotRead reports whether c is a proxy that is too old to read p. Such a proxy may connect after CheckRule has
+// accepted a rule. If it were shown p, its log would advise deleting all rules.
+func (c *Client) cannotRead(p *Policy) bool {
+	var isOld bool
+	c.update(func() { isOld = c.isProxy && !c.knowsHighDatabases })
+	return isOld && p.NeedsLevel17()
+}
+
 // CheckRule returns an error if a node or a connected proxy could not follow the policy after r has become the rule
 // for pattern. The error is a [*Conflict], unless it comes from Config.RequireHighDatabases or from reading the policy.
 func (g *Guard) CheckRule(ctx context.Context, pattern string, r *Rule) error {
