@@ -43,7 +43,10 @@ func TestLeakedTicketKeyIsReplaced(t *testing.T) {
 		}
 	}
 
-	stopped := slices.DeleteFunc(slices.Clone(m.servers), func(s *tlsServer) bool { return s.name != lighttpd.name })
+	// lighttpd keeps its old keys. HAProxy renews an old ticket if its handshake spans the keys' arrival on the socket.
+	stopped := slices.DeleteFunc(slices.Clone(m.servers), func(s *tlsServer) bool {
+		return s.name != lighttpd.name && !s.socket
+	})
 	for _, s := range stopped {
 		_ = s.Stop() // lighttpd exits with status 1 if it has open connections.
 	}
