@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// inspectWait is how long an inspector waits for the leader, or for the late report of a member.
-const inspectWait = 3 * time.Second
+// inspectWait is how long an inspector waits for the leader, or for the late report of a member. It includes the time
+// for which the member waits for its proxies.
+const inspectWait = hot.ProxyWait + time.Second
 
 var _ inspect.Inspector = storeExtension{}
 

@@ -56,6 +56,7 @@ type Conn struct {
 	midway        atomic.Bool   // whether a response has been partly received
 	done          chan struct{} // closed when the connection is lost
 	leaving       chan struct{} // closed when the server announces its shutdown
+	notices       chan []byte   // the server's other notices
 	farewellAcked chan struct{} // closed when the server agrees to announce its shutdown
 	farewellSent  atomic.Bool   // whether the client has asked the server to announce its shutdown
 	stateOps      atomic.Int32  // 1 + the number of record operations that the server supports; 0 if unknown
@@ -85,6 +86,7 @@ func NewConn(nc net.Conn, cfg ConnConfig) *Conn {
 		slots:         make(chan struct{}, cmp.Or(max(cfg.MaxInFlight, 0), defaultMaxInFlight)),
 		done:          make(chan struct{}),
 		leaving:       make(chan struct{}),
+		notices:       make(chan []byte, maxNotices),
 		farewellAcked: make(chan struct{}),
 		pending:       make(map[uint32]*call),
 		createdAt:     time.Now(),
@@ -201,6 +203,12 @@ func (c connExtension) AskFarewell() <-chan struct{} {
 	}
 	return c.leaving
 }
+
+// maxNotices is the number of unread notices from which a Conn discards further ones.
+const maxNotices = 8
+
+// Notices implements [remote.Link].
+func (c connExtension) Notices() <-chan []byte { return c.notices }
 
 // askFarewell asks the server to send a notice before it shuts down. It sends this request at most once per connection.
 // The caller must have acquired the semaphore c.slots, which limits the requests in flight.

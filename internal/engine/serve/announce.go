@@ -23,12 +23,7 @@ func (s *Server) Announce(ctx context.Context) {
 	}
 	s.mu.Unlock()
 	for c, a := range announcements {
-		c.mu.Lock()
-		if c.broken == nil {
-			c.encode(c.out.bufferFor(0), a, 0, 0)
-		}
-		c.mu.Unlock()
-		c.flushSoon(false)
+		c.Notify(a)
 	}
 	for c := range announcements {
 		select {
@@ -37,4 +32,15 @@ func (s *Server) Announce(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// Notify sends a, which responds to no open request, without waiting for the client. Any goroutine may call it. It is
+// for rare notices, because they are not subject to backpressure.
+func (c *Conn) Notify(a Answer) {
+	c.mu.Lock()
+	if c.broken == nil {
+		c.encode(c.out.bufferFor(0), a, 0, 0)
+	}
+	c.mu.Unlock()
+	c.flushSoon(false)
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/monitoring/hot"
 )
 
 // Callers calls add for each open connection that has received requests, with the client's name and the number of
@@ -38,3 +39,21 @@ func clientName(nc net.Conn) string {
 
 // RequestCount returns the number of requests that c has received. Any goroutine may call it.
 func (c *Conn) RequestCount() uint64 { return c.requestCount.Load() }
+
+// CountRequests adds n requests for data to the total of the client's name. counter is the store's, and may be nil.
+func (c *Conn) CountRequests(counter *hot.Counter, n int) {
+	if client := c.Client(); client != nil {
+		client.CountRequests(n)
+	} else if counter != nil && counter.AtProxy {
+		counter.Unnamed.Add(uint64(n))
+	}
+}
+
+// Sender returns the client of c as the source of a request that counter samples.
+func (c *Conn) Sender(counter *hot.Counter) hot.Sender {
+	from := hot.Sender{Application: c.Client().Name()}
+	if !counter.AtProxy { // A proxy reports only names, and a description may need a system call.
+		from.Client = c.DescribeClient()
+	}
+	return from
+}

@@ -34,17 +34,18 @@ func hexOf(key string) string { return hex.EncodeToString([]byte(key)) }
 func TestConcurrentSamples(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c Counter
-		c.Note("early", 1, []byte("k"), false)
+		c.Note(Sender{Client: "early"}, 1, []byte("k"), false)
 		all, one := start(t, &c, nil), start(t, &c, new(uint8(2)))
-		c.Note("a", 1, []byte("cart:1"), false)
-		c.Note("a", 1, []byte("cart:1"), true)
-		c.Note("b", 2, []byte(strings.Repeat("7", 1000)), true)
-		c.NoteKeyless("a", NoDatabase, false)
-		c.Note("a", 0, []byte(internalkey.Access), false)
-		c.Note("a", codec.PageDB(1), []byte("page"), false)
+		c.Note(Sender{Client: "a"}, 1, []byte("cart:1"), false)
+		c.Note(Sender{Client: "a"}, 1, []byte("cart:1"), true)
+		c.Note(Sender{Client: "b"}, 2, []byte(strings.Repeat("7", 1000)), true)
+		c.NoteKeyless(Sender{Client: "a"}, NoDatabase, "eval", false)
+		c.Note(Sender{Client: "a"}, 0, []byte(internalkey.Access), false)
+		c.Note(Sender{Client: "a"}, codec.PageDB(1), []byte("page"), false)
 
 		long := Key{2, hexOf(strings.Repeat("7", MaxKeyBytes)), Count{1, 1}}
-		want := Report{Seconds: 1, Count: Count{4, 2},
+		want := Report{Seconds: 1, Count: Count{4, 2}, Applications: []Application{},
+			Keyless:  []Keyless{{Command{Name: "eval"}, Count{1, 0}}},
 			Clients:  []Client{{"a", Count{3, 1}}, {"b", Count{1, 1}}},
 			Keys:     []Key{{1, hexOf("cart:1"), Count{2, 1}}, long},
 			Prefixes: []Prefix{{1, hexOf("cart:"), 2}, {2, "", 1}}}
@@ -71,9 +72,9 @@ func TestHotKeyAmongManyOthers(t *testing.T) {
 		report := start(t, &c, nil)
 		const cold = 5*maxEntries + 1000
 		for i := range cold {
-			c.Note("a", 0, fmt.Append(nil, "cold:", i), false)
+			c.Note(Sender{Client: "a"}, 0, fmt.Append(nil, "cold:", i), false)
 			if i >= cold/2 && i%100 == 0 { // The table is already full when this key appears.
-				c.Note("a", 0, []byte("hot"), false)
+				c.Note(Sender{Client: "a"}, 0, []byte("hot"), false)
 			}
 		}
 		if n := len(c.running()[0].keys); n > maxEntries {

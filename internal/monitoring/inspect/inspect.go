@@ -36,10 +36,20 @@ const WalkStep = 500
 // Of returns the Inspector of store, or nil if it has none.
 func Of(store any) Inspector { return extension.As[Inspector](store) }
 
-// CounterOf returns the Counter of store's Inspector, or nil if it has none, as a proxy does.
+// A ProxyCounter is the extension of a proxy.
+type ProxyCounter interface {
+	// StartCounting returns the counter to which the proxy's servers report their clients' requests. From then on, the
+	// nodes rely on that counter, and no longer count the proxy's requests for records.
+	StartCounting() *hot.Counter
+}
+
+// CounterOf returns the Counter to which a server of store must report its clients' requests, or nil if there is none.
 func CounterOf(store any) *hot.Counter {
 	if i := Of(store); i != nil {
 		return i.Counter()
+	}
+	if proxy := extension.As[ProxyCounter](store); proxy != nil {
+		return proxy.StartCounting()
 	}
 	return nil
 }

@@ -16,6 +16,9 @@ type Link interface {
 	// requests is in flight, AskFarewell does not send it, and the next call tries again. All calls return the same
 	// channel.
 	AskFarewell() <-chan struct{}
+	// Notices returns the channel that receives the server's other notices. Each is a further response to the request
+	// of AskFarewell, with the status OK and then the notice. A server sends them only after usage.Offer.
+	Notices() <-chan []byte
 	// StateOps returns how many operations on records the server supports. The second result is false until the server
 	// has reported that number. Call Conn.Learn to ask for it.
 	StateOps() (n int, said bool)
