@@ -20,6 +20,7 @@ import (
 	"github.com/distcache/distcache/cmd/internal/metrics"
 	"github.com/distcache/distcache/cmd/internal/metrics/node"
 	"github.com/distcache/distcache/cmd/internal/metrics/upstream"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/monitoring/inspect"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -56,6 +57,7 @@ func serverRegistry(t *testing.T) *prometheus.Registry {
 	reg := metrics.New()
 	metrics.AddSessions(reg, store, 1000)
 	metrics.AddFeed(reg, inspect.Of(store).FeedStats)
+	metrics.AddAccess(reg, access.GuardOf(store))
 	node.Add(reg, store)
 	at := serve(t, reg, store)
 	c, err := client.Dial(at.String(), client.WithTimeout(2*testutil.Timeout))

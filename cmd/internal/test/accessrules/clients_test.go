@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -47,11 +48,15 @@ func TestClientsCommand(t *testing.T) {
 	if !strings.Contains(period, "s ago") {
 		t.Errorf("dc_admin clients gives the period %q", period)
 	}
-	if want := `NAME   VERSION   CONNECTIONS   REFUSALS   USED              MAY USE
-blog   -         1             0          -db 3 -channels   -db 3 (from blog*)
-eye    -         0             0          -                 nothing (blocked)
-ops    -         1             0          -                 the role admin
-shop   -         2             1          -db 0             nothing (from the default)
+	out = regexp.MustCompile(`[\d-]{10} [\d:]{8}`).ReplaceAllString(out, "YYYY-MM-DD hh:mm:ss")
+	if want := `NAME   VERSION   CONNECTIONS   REQUESTS   REFUSALS   USED              MAY USE
+blog   -         1             2          0          -db 3 -channels   -db 3 (from blog*)
+eye    -         0             0          0          -                 nothing (blocked)
+ops    -         1             0          0          -                 the role admin
+shop   -         2             2          1          -db 0             nothing (from the default)
+
+NAME   LAST REFUSED              LACKED
+shop   YYYY-MM-DD hh:mm:ss UTC   read access to database 0
 `; out != want {
 		t.Errorf("dc_admin clients:\n%s\nwant:\n%s", out, want)
 	}
