@@ -149,12 +149,3 @@ func checkPrivateChannels(before, after *Policy, clients []Usage) error {
 	}
 	return nil
 }
-
-// ErrOldProxy matches every [*Conflict].
-var ErrOldProxy = errors.New("NOTYET: a node or a proxy could not follow the rule")
-
-// Is reports whether target is [ErrOldProxy].
-func (c *Conflict) Is(target error) bool { return target == ErrOldProxy }
-
-// CheckReadable is like [Guard.CheckRule], for a rule that applies to no connected client.
-func (g *Guard) CheckReadable(ctx context.Context, r *Rule) error { return g.CheckRule(ctx, "", r) }
