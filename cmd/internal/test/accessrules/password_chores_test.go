@@ -1,11 +1,13 @@
 package accessrules
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,7 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -60,7 +64,7 @@ func startSite(t *testing.T) *site {
 	}
 	s.follower.await("check", 0, "")
 	s.write("shop.pw", oldPassword+"\n")
-	s.follower.want("access allow proxy1 -db 1 -check-passwords", 0, "")
+	s.follower.want("access allow proxy1 -serves *", 0, "")
 	s.follower.want("access allow shop -db 1", 0, "")
 	s.follower.want("access password shop shop.pw", 0, "shop has 1 password")
 	testutil.OK(t, s.proxy.process.Start())
@@ -209,13 +213,31 @@ func TestCheckCoversThePasswordPort(t *testing.T) {
 
 func TestCheckFailsIfTheProxyMayNotCheckPasswords(t *testing.T) {
 	s := startSite(t)
+	const advice = "dc_admin access allow NAME -serves '*' FLAGS"
 	s.follower.want("access allow proxy1 -db 1", 0, "")
+	s.proxy.await("check", 1, advice)
 	s.proxy.process.Kill()
 	testutil.OK(t, s.proxy.process.Start())
 	s.proxy.await("check -ready", 0, "")
-	s.proxy.await("check", 1, "dc_admin access allow NAME -check-passwords FLAGS")
+	s.proxy.await("check", 1, advice)
 	s.proxy.wantMetric(`distcache_problems{kind="access"} 1`)
-	s.follower.want("access allow proxy1 -check-passwords -db 1", 0, "")
+	s.follower.want("access allow proxy1 -serves shop", 0, "")
+	s.proxy.await("check", 0, "")
+	s.wantPassword(oldPassword)
+}
+
+func TestCheckReplacesAStoredRuleWithCheckPasswords(t *testing.T) {
+	s := startSite(t)
+	node := admin.NewClient(func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", strings.TrimPrefix(s.follower.adminSocket, "UNIX:"))
+	})
+	stored := access.Rule{Write: access.Grant{Sessions: true, Databases: []int{1}}, CheckPasswords: true}
+	_, err := node.Access(t.Context(), admin.AccessRequest{Do: "allow", Name: "proxy1", Rule: stored})
+	testutil.OK(t, err)
+	s.proxy.await("check", 1, `run "dc_admin access allow proxy1 -sessions -serves '*'" on a node`)
+	s.proxy.want("check -ready", 0, "")
+	s.wantPassword(oldPassword)
+	s.follower.want("access allow proxy1 -sessions -serves *", 0, "")
 	s.proxy.await("check", 0, "")
 	s.wantPassword(oldPassword)
 }
