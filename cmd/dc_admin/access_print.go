@@ -41,8 +41,8 @@ func (c *call) printAccess(req admin.AccessRequest, result *admin.Access) error 
 	default:
 		text = fmt.Sprintf("%s may use: %s (from %s).", req.Name, describeRule(rule), cmp.Or(pattern, "the default"))
 	}
-	if n := result.RemovedPasswords; n > 0 {
-		text += fmt.Sprintf("\nRemoved its %s.", countPasswords(n))
+	if n := result.RemovedPasswords; n > 0 { // The text would read as if a password still worked.
+		text = fmt.Sprintf("Removed %s and its %s.\nWith a certificate, %s", req.Name, countPasswords(n), text)
 	}
 	if req.Do == "remove" {
 		text += describeRemovedDatabases(result.Databases)

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -33,8 +32,15 @@ func (s *Server) eraseApplication(ctx context.Context, req *AccessRequest, resul
 		return nil, errMemory
 	}
 	p, err := s.guard.Change(ctx, func(p *access.Policy) error {
-		return cmp.Or(s.revokePasswords(ctx, p, req, result), req.stopDryRun())
+		err := s.revokePasswords(ctx, p, req, result)
+		if err == nil && req.DryRun {
+			return errNoCommit
+		}
+		return err
 	})
+	if err == errNoCommit {
+		return s.guard.Policy(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

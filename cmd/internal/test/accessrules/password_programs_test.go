@@ -104,7 +104,7 @@ func TestPasswordCommand(t *testing.T) {
 		t.Error("the log or an output contains a password or a digest")
 	}
 
-	n.want("access remove shop", 0, "Removed its 2 passwords.")
+	n.want("access remove shop", 0, "Removed shop and its 2 passwords.")
 	fronttest.Expect(t, "connection", c.Receive(), fronttest.Closed)
 	n.want("access remove shop", 1, "there is no rule")
 }
