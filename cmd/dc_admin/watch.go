@@ -35,6 +35,7 @@ func watchCommand() *command {
 		about: `Prints one line for each change of a session or record, and for each published message, until you
 press Ctrl-C or -limit events have been printed. It never shows values or the contents of messages,
 and it shows only the first 6 bytes of a session ID. With -json, each line is a JSON object.
+A message on a private channel is shown with the access rule that owns the channel.
 
   watch                                 everything
   watch records -db 1 -prefix cart:     changes of these keys
@@ -239,6 +240,9 @@ func (w *watcher) format(out *bytes.Buffer, now time.Time, e admin.Event) {
 	}
 	if e.Size != nil {
 		fmt.Fprintf(out, "  %d B", *e.Size)
+	}
+	if e.Rule != "" {
+		fmt.Fprintf(out, "  private to %s", sanitize(e.Rule))
 	}
 	out.WriteByte('\n')
 }

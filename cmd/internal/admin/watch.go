@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/engine/optional"
 	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
@@ -49,6 +50,7 @@ type Event struct {
 	ID       string  `json:"id,omitempty"`       // ID is the first bytes of a session's ID, in hex.
 	IDBytes  int     `json:"id_bytes,omitempty"` // IDBytes is the length of the whole session ID.
 	Size     *int    `json:"size,omitempty"`     // Size is the length of a message in bytes.
+	Rule     string  `json:"rule,omitempty"`     // Rule is the pattern of the access rule that owns a private channel.
 }
 
 // An EventBatch is one line of the response to POST /v1/watch. While nothing happens, a node sends an empty batch about
@@ -80,7 +82,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, feed store.Feed) 
 		respondError(w, err)
 		return
 	}
-	after, filters, err := req.parse()
+	after, filter, err := req.parse()
 	if err != nil {
 		respondError(w, badRequest(err.Error()))
 		return
@@ -93,7 +95,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, feed store.Feed) 
 	defer func() { log.Info("admin request completed", "bytes", out.bytes) }()
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	for lines := json.NewEncoder(out); ; {
-		batch, err := nextBatch(ctx, feed, &after, filters)
+		batch, err := nextBatch(ctx, feed, &after, filter)
 		switch {
 		case errors.Is(err, store.ErrMissed):
 			batch.Missed = true
@@ -110,48 +112,61 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, feed store.Feed) 
 }
 
 // parse validates the request, and returns its position and its filter.
-func (r WatchRequest) parse() (after wire.Position, filters []wire.Filter, err error) {
-	filter := wire.Filter{DB: wire.AnyDB}
+func (r WatchRequest) parse() (after wire.Position, filter wire.Filter, err error) {
+	filter.DB = wire.AnyDB
 	if filter.Kinds, err = wire.ParseKinds(r.Kinds); err != nil {
-		return after, nil, err
+		return after, filter, err
 	}
 	prefix, err := hex.DecodeString(r.Prefix)
 	if err != nil || len(prefix) > wire.MaxWideKey {
-		return after, nil, fmt.Errorf("the prefix must be at most %d bytes, in hex", wire.MaxWideKey)
+		return after, filter, fmt.Errorf("the prefix must be at most %d bytes, in hex", wire.MaxWideKey)
 	}
 	filter.Prefix = string(prefix)
 	if r.DB != nil {
 		if filter.DB = *r.DB; filter.DB >= wire.Databases {
-			return after, nil, fmt.Errorf("the database must be 0 to %d", wire.Databases-1)
+			return after, filter, fmt.Errorf("the database must be 0 to %d", wire.Databases-1)
 		}
 	}
 	if r.After != "" {
 		after, err = wire.ParsePosition(r.After)
 	}
-	return after, []wire.Filter{filter}, err
+	return after, filter, err
 }
 
 // nextBatch waits for the events of feed that follow the position *after, and advances that position. It leaves out
-// the events of distcache's internal keys.
-func nextBatch(ctx context.Context, feed store.Feed, after *wire.Position, of []wire.Filter) (EventBatch, error) {
+// the events of distcache's internal keys. The filter applies to a private channel under the name that its clients use.
+func nextBatch(ctx context.Context, feed store.Feed, after *wire.Position, filter wire.Filter) (EventBatch, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout/2) // The client waits for readTimeout by default.
 	defer cancel()
-	events, next, err := feed.Events(ctx, *after, of)
+	filters := []wire.Filter{filter}
+	if filter.Kinds&wire.Published != 0 {
+		private := wire.Filter{Kinds: wire.Published, DB: wire.AnyDB, Prefix: internalkey.PrivateChannelPrefix}
+		filters = append(filters, private)
+	}
+	events, next, err := feed.Events(ctx, *after, filters)
 	if err != nil {
 		return EventBatch{}, err
 	}
 	*after = next
 	batch := EventBatch{Next: next.String()}
 	for _, e := range events {
-		if e.Kind&wire.SessionKinds != 0 || !internalkey.IsReserved(e.Key) {
-			batch.Events = append(batch.Events, describeEvent(e))
+		var rule string
+		if e.Kind == wire.Published {
+			rule, _, _ = internalkey.CutPrivateChannel(e.Key)
+			e.DB, e.Key = access.VisibleChannel(e.DB, e.Key)
+		}
+		isInternal := e.Kind&wire.SessionKinds == 0 && internalkey.IsReserved(e.Key)
+		isUnwanted := rule != "" && !wire.MatchesAny(filters[:1], e.Kind, e.DB, e.Key)
+		if !isInternal && !isUnwanted {
+			batch.Events = append(batch.Events, describeEvent(e, rule))
 		}
 	}
 	return batch, nil
 }
 
-func describeEvent(e wire.Event) Event {
-	out := Event{Position: e.Position.String(), Kind: e.Kind.String()}
+// describeEvent returns the Event for e. rule is the owner of its channel if e is a private message, and otherwise "".
+func describeEvent(e wire.Event, rule string) Event {
+	out := Event{Position: e.Position.String(), Kind: e.Kind.String(), Rule: rule}
 	switch key := []byte(e.Key); {
 	case e.Kind&wire.SessionKinds != 0:
 		out.ID, out.IDBytes = hex.EncodeToString(key[:min(len(key), shownIDBytes)]), len(key)
