@@ -104,12 +104,17 @@ func (c *Counts) takeDue(now time.Time) (due []*scope, isRenewal bool) {
 	isRenewal = true
 	for _, s := range c.scopes {
 		at, ok := s.dueAt(c.renewAt)
-		if ok && at.After(now) {
-			isRenewal = false
-		} else if ok {
-			s.isDirty = false
-			due = append(due, s)
+		if !ok {
+			continue
 		}
+		if at.After(now) {
+			isRenewal = false
+			continue
+		}
+		if s.isDirty {
+			s.isDirty, s.changedAt = false, now
+		}
+		due = append(due, s)
 	}
 	if isRenewal {
 		c.renewAt = now.Add(renewInterval)
@@ -215,19 +220,23 @@ func (c *Counts) write(scopes []*scope, prune bool) error {
 }
 
 // encodeScopes returns the record of this server's counts for each of scopes, or nil for a scope without subscribers.
-// directories holds the scopes' directories. encodeScopes also pauses each scope in proportion to its size.
+// directories holds the scopes' directories. encodeScopes also pauses each scope in proportion to its size, so that the
+// scopes that keep changing share writeRate.
 func (c *Counts) encodeScopes(scopes []*scope, directories []*wire.Record) []*wire.Record {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, s := range scopes {
 		s.servers = len(parseDirectory(directories[i]))
 	}
-	servers := 1
+	servers, changing := 1, 0
 	var sizes []int
 	for _, s := range c.scopes {
 		if s.size > 0 {
 			servers = max(servers, s.servers)
 			sizes = append(sizes, s.size)
+		}
+		if time.Since(s.changedAt) < renewInterval {
+			changing++
 		}
 	}
 	room := fairShare(sizes, min(maxServerBytes, maxTotalBytes/servers))
@@ -235,7 +244,7 @@ func (c *Counts) encodeScopes(scopes []*scope, directories []*wire.Record) []*wi
 	for i, s := range scopes {
 		if value := s.encode(room); len(value) > 0 {
 			records[i] = &wire.Record{Value: value, Timeout: countsTTL}
-			s.pausedUntil = time.Now().Add(time.Duration(len(value)*len(sizes)) * time.Second / writeRate)
+			s.pausedUntil = time.Now().Add(time.Duration(len(value)*max(changing, 1)) * time.Second / writeRate)
 		}
 	}
 	return records

@@ -28,6 +28,7 @@ type remote struct {
 	failure         atomic.Pointer[error] // if not nil, all requests for events fail with this error
 	positions, asks atomic.Int64          // the numbers of requests for the present position and for events
 	commits         atomic.Int64
+	forbidden       string // if not empty, commits of keys that contain this text fail with wire.Denied
 }
 
 func newRemote(t *testing.T) *remote {
@@ -60,6 +61,11 @@ func (r *remote) Events(ctx context.Context, after wire.Position, of []wire.Filt
 
 func (r *remote) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
 	r.commits.Add(1)
+	for _, p := range parts {
+		if r.forbidden != "" && strings.Contains(string(p.Key), r.forbidden) {
+			return 0, wire.Denied
+		}
+	}
 	return r.Memory.Commit(ctx, parts)
 }
 
