@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -29,6 +30,9 @@ return found`
 
 // An expiryCheck holds what the clients of one expiringRound have learned.
 type expiryCheck struct {
+	// isInDoubt stops the writer after a failed write, which may still be applied and overwrite a later number.
+	isInDoubt bool
+
 	mu           sync.Mutex
 	acknowledged int             // the number of the latest acknowledged write
 	expired      [parityKey]bool // the keys that a finished read has found missing
@@ -66,29 +70,31 @@ func expiringRound(c *client) bool {
 			c.pause()
 		}
 	})
-	check.write(c, keys[0], keys[parityKey])
+	// A script's first attempt reads one key at a time. The writer must outlast it, or no write meets the retry.
+	stopWriter := c.repeat(1, func(c *client) { check.write(c, keys[0], keys[parityKey]) })
 	waitForRenewals()
 	stopReaders()
+	stopWriter()
 	return checked.Load()
 }
 
-// write stores ascending numbers in the key number, and their parity in the key parity, while the other keys expire.
+// write stores the next number in the key number, and its parity in the key parity.
 func (x *expiryCheck) write(c *client, number, parity string) {
-	const writes = 24
-	for n := 1; n <= writes; n++ {
-		setParity := command{"SET", parity, 1}
-		if n%2 == 0 {
-			setParity = command{"DEL", parity}
-		}
-		// A failed write may still be applied, and would then overwrite a later number.
-		if _, err := c.do(c.anywhere(), multi(command{"SET", number, n}, setParity)...); err != nil {
-			return
-		}
-		x.mu.Lock()
-		x.acknowledged = n
-		x.mu.Unlock()
-		c.pause()
+	if x.isInDoubt {
+		return
 	}
+	n := x.acknowledged + 1
+	setParity := command{"SET", parity, 1}
+	if n%2 == 0 {
+		setParity = command{"DEL", parity}
+	}
+	if _, err := c.do(c.anywhere(), multi(command{"SET", number, n}, setParity)...); err != nil {
+		x.isInDoubt = !errors.Is(err, errNotSent)
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.acknowledged = n
 }
 
 // read sends the command read, checks its reply, and reports whether there was one.
