@@ -2,13 +2,16 @@ package access_test
 
 import (
 	"net"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -66,6 +69,20 @@ func TestOnlyMarkedConnectionsGetTheServedRights(t *testing.T) {
 		s.proxy2.Connect("SELECT 15", "SET k v", incrScript)
 		s.proxy2.raw().want(add("id"), wire.OK)
 		s.proxy1.raw().want(add("other"), wire.NotOK)
+	})
+}
+
+// TestRelayedCommandsKeepTheMark alternates the two kinds of connection of a proxy that knows only a follower.
+func TestRelayedCommandsKeepTheMark(t *testing.T) {
+	withServedSite(t, func(t *testing.T, s *servedSite) {
+		shop, own := s.proxy2.withPassword("shop").Connect(), s.proxy2.Connect()
+		time.Sleep(2 * proxy.DefaultRetry) // A proxy forwards nothing until it may register a client session.
+		for i := 1; i <= 3; i++ {
+			shop.Want(incrScript, strconv.Itoa(i))
+			own.Must("SELECT 0")
+			own.Want("EVAL return~redis.call('GET','n') 0", noPerm)
+			own.Must("SELECT 15", incrScript)
+		}
 	})
 }
 
@@ -154,7 +171,8 @@ func TestProxyReadsOnlyTheServedDigests(t *testing.T) {
 		for patterns, want := range map[string]string{"*": "blog shop", "b*": "blog", "r*,stranger": "",
 			"root,shop": "root shop"} {
 			s.allowProxies(serving(strings.Split(patterns, ",")...))
-			record, err := codec.ParseLoaded(append([]byte{byte(wire.OK)}, c.want(load(internalkey.Access), wire.OK)...))
+			response := append([]byte{byte(wire.OK)}, c.want(load(internalkey.Access), wire.OK)...)
+			record, err := codec.ParseLoaded(response)
 			testutil.OK(t, err)
 			counts, err := access.CountStoredPasswords(record.Value)
 			testutil.OK(t, err)
@@ -191,13 +209,13 @@ func TestLogTellsAnUnservedNameFromAWrongPassword(t *testing.T) {
 		s.allowProxies(serving("blog"))
 		s.setPasswords("blog", passwordOf("blog"))
 		s.follower.withPassword("shop").Connect("GET k")
-		for _, proxy := range s.proxies() {
-			e := proxy.withPassword("shop")
+		for _, place := range s.proxies() {
+			e := place.withPassword("shop")
 			for _, step := range [][2]string{
 				{"shop " + passwordOf("shop"), "this proxy does not serve the name of a Redis client"},
 				{passwordOf("shop"), "or this proxy does not serve its name"},
 				{"blog " + passwordOf("shop"), `has sent a wrong password, or is blocked" client`},
-				{passwordOf("shop") + " shop", ""},
+				{passwordOf("shop") + " shop", ""}, // The log must not show this name.
 			} {
 				before := len(e.Log.String())
 				e.anonymous().Want("AUTH "+step[0], wrongPass+" invalid") // The reply reveals no name.
