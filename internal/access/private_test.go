@@ -1,16 +1,21 @@
 package access_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/protocol/internalkey"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp"
 )
 
 // This file tests the delivery of messages on private channels. private_counts_test.go tests the counts of subscribers.
@@ -227,6 +232,38 @@ func TestSubscriptionDuringAChangeOfTheRule(t *testing.T) {
 			if got := pending(c); !slices.Contains(got, closed) && !slices.Contains(got, "x m") {
 				t.Errorf("subscriber %d is open, but got only %q", i, got)
 			}
+		}
+	})
+}
+
+// A slowStore is a node that takes slowPosition to report the present position of its change feed.
+type slowStore struct{ *raftstore.Store }
+
+const slowPosition = 3 * time.Second
+
+func (s slowStore) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event, wire.Position,
+	error) {
+	if after.IsZero() {
+		time.Sleep(slowPosition)
+	}
+	return s.Store.Events(ctx, after, of)
+}
+
+// TestRuleChangesBetweenCheckAndSubscription changes the rule after SUBSCRIBE has checked it. The server notices the
+// change before the subscription exists.
+func TestRuleChangesBetweenCheckAndSubscription(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 1)
+		s.ChangeRedis = func(cfg *resp.Config) { cfg.RequestTimeout = 2 * slowPosition }
+		slow := slowStore{s.Leader().Store}
+		s.At("blog", slow).Connect("SUBSCRIBE blog:a") // The server now follows the rules.
+		c := s.At("shop", slow).Connect()
+		c.Send("SUBSCRIBE shop:a")
+		synctest.Wait()
+		s.Allow("shop", privateRule(1))
+		time.Sleep(slowPosition)
+		if got := pending(c); !slices.Contains(got, closed) {
+			t.Errorf("the subscriber is open on the shared channel, and got %q", got)
 		}
 	})
 }
