@@ -39,7 +39,7 @@ func startSharedPort(t *testing.T) *sharedPort {
 		t.Fatalf("openssl: %v\n%s", err, out)
 	}
 	p.testCluster = newTestCluster(t, 3, 0, "-listener-name", "gateway")
-	p.admin(t, "access", "allow", "gateway", "-db", "1,2,3", "-channels", "*", "-check-passwords")
+	p.admin(t, "access", "allow", "gateway", "-serves", "*")
 	proxy := p.nodes.Proxy("gateway", bin, "-redis-auth", "TLS:127.0.0.1:"+p.port(), "-allow-flush",
 		"-redis-auth-cert", p.cert, "-redis-auth-key", filepath.Join(p.dir, "key.pem"))
 	proxy.KillOnCleanup(t)
