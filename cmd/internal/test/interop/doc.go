@@ -18,6 +18,12 @@
 //	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_COMPARE=1 DISTCACHE_INTEROP_OUTAGE=90s \
 //		go test -v -timeout 20m -run TestOutages ./cmd/internal/test/interop
 //
+// # Hosting
+//
+// TestTwelveApplications takes its commands and configuration files from docs/applications.md. It runs Django, Laravel,
+// Express, BullMQ, Celery and Socket.IO twice each, behind HAProxy and two proxies. It kills the leader, kills a proxy,
+// and freezes the other.
+//
 // # Failed batches
 //
 // TestFailedBatches runs the multi-gets, pipelines and transactions of Redis and memcached libraries, including the

@@ -26,6 +26,7 @@ type framework struct {
 	modules []string // npm modules to install
 	// moduleDir is the directory in which the npm modules have been installed.
 	moduleDir string
+	env       []string // additional environment variables
 }
 
 // script returns a framework that runs the named file from testdata/frameworks.
@@ -121,6 +122,7 @@ func (w *framework) installModules(t, skipped *testing.T) {
 func (w *framework) cmd(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, w.command[0], slices.Concat(w.command[1:], args)...)
 	cmd.Env = append(cmd.Environ(), "NODE_PATH="+filepath.Join(w.moduleDir, "node_modules"))
+	cmd.Env = append(cmd.Env, w.env...)
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 // file $SITE/slow, and then takes that long. The application has its own name and lifetime for the cookie.
 //
 // The application loads the files of docs/web-sessions.md from the directory $SITE. If $CONTROL is set, it uses its
-// framework's default settings with the Redis server at that address instead.
+// framework's default settings with the Redis server at that URL instead.
 
 // A loginSite describes how to run an application in testdata/logins.
 type loginSite struct {
@@ -97,7 +97,7 @@ func startLoginSites(t *testing.T, at endpoints) (sites []runningSite) {
 			continue
 		}
 		s := runningSite{loginSite: site, slowDir: t.TempDir()}
-		s.controlURL = site.start(t, t.TempDir(), at, "CONTROL="+at.redis)
+		s.controlURL = site.start(t, t.TempDir(), at, "CONTROL=redis://"+at.redis)
 		s.slowURL = site.start(t, s.slowDir, at)
 		s.url = s.slowURL
 		if slices.Contains(site.needs, "php") { // PHP's built-in server has only one worker.

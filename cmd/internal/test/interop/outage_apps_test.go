@@ -37,15 +37,20 @@ type appRun struct {
 	accepted, failed, done map[int]bool
 }
 
-// startApp runs a on the database db of s. The application and its child processes are killed when the test ends.
+// startApp runs a on the database db of s.
 func startApp(t *testing.T, a outageApp, s appServer, db int) *appRun {
+	return startAppWith(t, a, s, port(s.address), strconv.Itoa(db))
+}
+
+// startAppWith runs a with the given arguments. The application and its child processes are killed when the test ends.
+func startAppWith(t *testing.T, a outageApp, s appServer, args ...string) *appRun {
 	r := &appRun{app: a, server: s, exited: make(chan struct{}), accepted: map[int]bool{}, failed: map[int]bool{},
 		done: map[int]bool{}}
 	// The pipe is the test's own, so that the exit of the script is noticed while its child processes hold the pipe.
 	output, scriptsEnd, err := os.Pipe()
 	testutil.OK(t, err)
 	defer scriptsEnd.Close()
-	cmd := a.cmd(t.Context(), port(s.address), strconv.Itoa(db))
+	cmd := a.cmd(t.Context(), args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Stdout, cmd.Stderr = scriptsEnd, scriptsEnd
 	r.stdin, err = cmd.StdinPipe()

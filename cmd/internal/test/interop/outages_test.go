@@ -42,6 +42,10 @@ func outageScript(name, interpreter, file string, needs ...string) framework {
 var celeryApp = outageApp{queue: true, framework: outageScript("Celery", "/usr/bin/python3", "celery_app.py",
 	"/usr/share/doc/python3-celery", "/usr/share/doc/python3-redis")}
 
+// nodeAppModules lists the npm modules of the applications for Node.js.
+var nodeAppModules = []string{"bullmq@6.7.6", "ioredis@6.2.0", "redis@6.4.0", "socket.io@4.8.4",
+	"socket.io-client@4.8.4", "@socket.io/redis-adapter@8.3.0"}
+
 // outageApps returns the applications that are installed, and skips a subtest for each of the others.
 func outageApps(t *testing.T) (installed []outageApp) {
 	const python, doc = "/usr/bin/python3", "/usr/share/doc/"
@@ -58,8 +62,7 @@ func outageApps(t *testing.T) (installed []outageApp) {
 	}
 	t.Run("Node.js libraries are installed", func(t2 *testing.T) {
 		node := outageScript("", "node", "node_apps.js", "npm")
-		node.modules = []string{"bullmq@6.7.6", "ioredis@6.2.0", "redis@6.4.0", "socket.io@4.8.4",
-			"socket.io-client@4.8.4", "@socket.io/redis-adapter@8.3.0"}
+		node.modules = nodeAppModules
 		needs(t2, node.needs...)
 		node.installModules(t, t2)
 		for _, name := range []string{"BullMQ", "socket.io", "ioredis", "node-redis"} {

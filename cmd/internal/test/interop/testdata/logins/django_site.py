@@ -15,7 +15,7 @@ from django.urls import path
 def session_settings() -> dict:
     if control := os.environ.get("CONTROL"):
         return {
-            "CACHES": {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"redis://{control}"}},
+            "CACHES": {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": control}},
             "SESSION_ENGINE": "django.contrib.sessions.backends.cache",
         }
     sys.path.append(os.environ["SITE"])

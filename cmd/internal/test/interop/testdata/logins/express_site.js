@@ -5,12 +5,12 @@ const importInstalled = require("import-installed");
 const app = require("express")();
 
 /**
- * @param {string} address
+ * @param {string} url
  * @returns {Promise<import("express").RequestHandler>}
  */
-async function defaultSessions(address) {
+async function defaultSessions(url) {
 	const {RedisStore} = await importInstalled("connect-redis");
-	const client = require("redis").createClient({url: `redis://${address}`});
+	const client = require("redis").createClient({url});
 	client.on("error", error => console.error(error.message)).connect();
 	return require("express-session")({store: new RedisStore({client}), secret: process.env.SESSION_SECRET,
 		resave: false, saveUninitialized: false, name: "shop_login", cookie: {maxAge: 30 * 86400_000}});

@@ -1,9 +1,10 @@
 <?php
-// A Laravel site. login_sites_test.go describes its page.
+// A Laravel site. login_sites_test.go describes its page. The query "?broadcast=NUMBER" broadcasts an event.
 declare(strict_types=1);
 
 require 'Illuminate/autoload.php';
 
+use Illuminate\Broadcasting\Broadcasters\RedisBroadcaster;
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Foundation\{Application, Bootstrap, Exceptions\Handler, Http\Kernel};
 use Illuminate\Http\Request;
@@ -18,6 +19,10 @@ function page(Request $request): string
     if ($request->has('logout')) {
         $request->session()->invalidate();
     }
+    if ($request->has('broadcast')) {
+        $broadcaster = new RedisBroadcaster(app('redis'));
+        $broadcaster->broadcast(['orders'], 'shipped', ['number' => $request->query('broadcast')]);
+    }
     $request->session()->increment('visits');
     if ($request->has('slow')) { // Wait as an idle queue worker does, because queues share the settings.
         touch(getenv('SITE') . '/slow');
@@ -28,7 +33,7 @@ function page(Request $request): string
 
 if (getenv('CONTROL')) { // The environment takes precedence over the file .env.
     $_SERVER['SESSION_DRIVER'] = 'redis';
-    $_SERVER['REDIS_URL'] = 'redis://' . getenv('CONTROL');
+    $_SERVER['REDIS_URL'] = getenv('CONTROL');
 }
 $app = new Application(getenv('SITE'));
 $app->bootstrapWith([Bootstrap\LoadEnvironmentVariables::class]);

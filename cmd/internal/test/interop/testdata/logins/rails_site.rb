@@ -11,7 +11,7 @@ class Site < Rails::Application
   config.secret_key_base = "only for this test"
   if ENV["CONTROL"]
     config.paths["config/initializers"] = []
-    config.cache_store = :redis_cache_store, {url: "redis://#{ENV["CONTROL"]}"}
+    config.cache_store = :redis_cache_store, {url: ENV["CONTROL"]}
     config.session_store :cache_store, key: "shop_login", expire_after: 30 * 86400
   end
   routes.append { root "pages#show" }

@@ -34,7 +34,7 @@ class Site extends Kernel
         $session = ['storage_factory_id' => 'session.storage.factory.native', 'name' => 'shop_login',
             'cookie_lifetime' => 30 * 86400];
         if (getenv('CONTROL')) {
-            $session['handler_id'] = 'redis://' . getenv('CONTROL');
+            $session['handler_id'] = getenv('CONTROL');
         } else {
             $container->services()->set(App\LoginHandler::class); // as the default services.yaml does for all of src
             $container->import(getenv('SITE') . '/config/packages/framework.yaml');
