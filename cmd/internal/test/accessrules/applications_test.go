@@ -16,7 +16,9 @@ func TestAddAndEraseApplications(t *testing.T) {
 	testutil.Large(t)
 	at, dir := freeAddress(t), t.TempDir()
 	n := startRealNode(t, "-redis-auth", at, "-memcached", freeAddress(t), "-memcached-db", "1")
-	add := func(name string) string { return "access add " + name + " " + filepath.Join(dir, name) + " -cache 64MiB" }
+	add := func(name string) string {
+		return "access add " + name + " " + filepath.Join(dir, name) + " -cache 64MiB"
+	}
 	n.want(add("shop"), 0, "redis://shop:PASSWORD@"+at+"/2\n")
 
 	var all sync.WaitGroup
