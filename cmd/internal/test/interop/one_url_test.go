@@ -112,7 +112,6 @@ func TestOneURLPerApplication(t *testing.T) {
 		}
 	}
 	p := startSharedPort(t)
-	p.expectWarnings(symptom.KindOldPassword) // It may outlast the last rotation by a few seconds.
 	for _, a := range tenants {
 		p.admin(t, "access", "allow", a.account, "-db", fmt.Sprint(a.db), "-channels", a.account+":")
 		p.setPasswords(t, a, "the-first-password-of-"+a.account)
@@ -124,6 +123,9 @@ func TestOneURLPerApplication(t *testing.T) {
 		p.waitForLeader(t).Kill()
 		p.waitForLeader(t)
 	})
+	p.checkNoWarnings(t)
+	p.expectWarnings(symptom.KindOldPassword)     // It may outlast the last rotation by a few seconds.
+	p.expectWarnings(symptom.KindRefusedRequests) // The test now tries old passwords and others' databases.
 	for _, a := range tenants {
 		old := a.password
 		browseDuring(t, "a second password", tenants, func() { p.setPasswords(t, a, "the-second-"+old, old) })
