@@ -32,7 +32,8 @@ func passwordOf(name string) string { return "the-long-password-of-" + name }
 
 func startSite(t *testing.T) *site {
 	s := &site{log: new(testutil.Buffer)}
-	s.Site = testsite.Start(t, 3, func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(s.log, nil)) })
+	logger := slog.New(slog.NewTextHandler(s.log, nil))
+	s.Site = testsite.Start(t, 3, func(cfg *raftstore.Config) { cfg.Logger = logger })
 	s.ChangeRedis = func(cfg *resp.Config) { cfg.ClusterPasswords = true }
 	s.Change(func(p *access.Policy) {
 		p.DefaultNone, p.Rules = true, map[string]access.Rule{
