@@ -36,6 +36,7 @@ func TestClientsCommand(t *testing.T) {
 			t.Errorf("dc_admin %s: status %d, want the warning %q:\n%s", args, status, want, out)
 		}
 	}
+	run("access allow blog* -db 3", "which holds 1 key and belonged to no rule.")
 	run("access allow blog* -db 3", "")
 	run("access allow Shop* -db 0", "Shop* matches no connected client. Did you mean shop?")
 	run("access block sohp -json", "Did you mean shop?")
