@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -225,6 +226,22 @@ func BenchmarkEvent(b *testing.B) {
 	for index := uint64(1); b.Loop(); index++ {
 		r.Add(wire.Stored, 0, key)
 		r.Commit(index, index)
+	}
+}
+
+// TestEntryOfPrivateMessagesFitsSmallestRing uses messages that a proxy has measured before the node made them private.
+func TestEntryOfPrivateMessagesFitsSmallestRing(t *testing.T) {
+	r := newRing(t, minRingBytes)
+	r.SetSpare(0)
+	p := wire.Part{Do: wire.DoPublish, Record: wire.Record{Value: make([]byte, 100)}}
+	channel := []byte(internalkey.PrivateChannels(strings.Repeat("n", 64) + "*"))
+	sealed := make([]byte, len(p.Value)+sealAllowance)
+	for range MaxEntryBytes / EventBytes(&p) {
+		r.AddMessage(0, channel, sealed, true)
+	}
+	r.Commit(2, stampOf(2))
+	if floor := r.Floor(); floor != endOf(1) {
+		t.Errorf("the ring has discarded the events before %v", floor)
 	}
 }
 

@@ -47,6 +47,8 @@ const (
 	minRingBytes = MaxEntryBytes + 1<<20
 	// sealAllowance is the most that encryption may add to a message, in bytes.
 	sealAllowance = 56
+	// privateAllowance is the most that a node may add to the name of a channel to make the channel private, in bytes.
+	privateAllowance = 88
 	// chunkBytes is the minimum capacity of a chunk; see chunkCapacity.
 	chunkBytes = 16 << 10
 	// maxPendingBytes is the largest buffer for uncommitted events that a ring keeps for reuse.
@@ -134,7 +136,7 @@ func (e *event) decode(b []byte) (size int) {
 func EventBytes(p *wire.Part) int {
 	size := eventHeader + len(p.Key) + len(p.Notifications)
 	if p.Do == wire.DoPublish {
-		size += len(p.Value) + sealAllowance
+		size += len(p.Value) + sealAllowance + privateAllowance
 	}
 	return size
 }

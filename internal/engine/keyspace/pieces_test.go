@@ -115,7 +115,7 @@ func TestEventsOfLargeTransactionAreLimited(t *testing.T) {
 		},
 	} {
 		const tooMany = feed.MaxEntryBytes / size
-		for count, want := range map[int]error{tooMany: keyspace.ErrTooManyEvents, tooMany * 98 / 100: nil} {
+		for count, want := range map[int]error{tooMany: keyspace.ErrTooManyEvents, tooMany * 96 / 100: nil} {
 			e, _ := newInterceptedEngine(t)
 			err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) (err error) {
 				for i := 0; i < count && err == nil; i++ {
