@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"net"
 	"time"
@@ -28,13 +27,11 @@ func (p protocol) withListenFlag(command []string) []string {
 	return command
 }
 
-// setPassword restricts the workers to database 0, and lets the proxies check their password.
-func (c *contestant) setPassword(ctx context.Context) error {
-	return c.changeAccess(ctx, []admin.AccessRequest{
-		{Do: "allow", Name: clientName, Rule: access.Rule{All: true}},
-		{Do: "allow", Name: workerName, Rule: access.Rule{Write: access.Grant{Databases: []int{0}}}},
-		{Do: "password", Name: workerName, Passwords: []string{workerPassword}},
-	})
+// passwordRequests restrict the workers to database 0, and let the proxies check their password.
+var passwordRequests = []admin.AccessRequest{
+	{Do: "allow", Name: clientName, Rule: access.Rule{All: true}},
+	{Do: "allow", Name: workerName, Rule: access.Rule{Write: access.Grant{Databases: []int{0}}}},
+	{Do: "password", Name: workerName, Passwords: []string{workerPassword}},
 }
 
 // dial connects to a server, and sends AUTH if p has a password.

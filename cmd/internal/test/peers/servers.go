@@ -53,7 +53,7 @@ func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGr
 		err = f.setRules(ctx, e.rules)
 	}
 	if err == nil && e.speaks.password != "" {
-		err = f.setPassword(ctx)
+		err = f.changeAccess(ctx, passwordRequests)
 	}
 	if err != nil {
 		f.stop()
