@@ -21,6 +21,8 @@ var (
 	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	testName    = regexp.MustCompile(`\bTest[A-Z]\w*`)
 	testFunc    = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	// invariantTests matches the list of tests that follows a numbered invariant in a comment.
+	invariantTests = regexp.MustCompile(`\bTests?( of \d+ to \d+)?:[^.]*`)
 	// notInAnchor matches the characters of a heading that GitHub omits from the heading's anchor.
 	notInAnchor = regexp.MustCompile(`[^\pL\pN _-]`)
 	// sourcePath matches a path that starts with one of the repository's top-level directories. It excludes a trailing
@@ -41,7 +43,8 @@ func TestCitedPathsExist(t *testing.T) {
 	}
 }
 
-// TestCitedTestsExist checks that each test that a guide names is declared in the repository or in the guide itself.
+// TestCitedTestsExist checks that each test that a guide or a numbered invariant names is declared in the repository,
+// or in the guide itself.
 func TestCitedTestsExist(t *testing.T) {
 	declared := map[string]bool{}
 	for _, file := range filesWithSuffix(t, "_test.go") {
@@ -54,6 +57,15 @@ func TestCitedTestsExist(t *testing.T) {
 		for _, name := range testName.FindAllString(text, -1) {
 			if !declared[name] && !strings.Contains(text, "func "+name+"(") {
 				t.Errorf("%s cites the test %s, which does not exist", guide, name)
+			}
+		}
+	}
+	for _, file := range filesWithSuffix(t, ".go") {
+		for _, list := range invariantTests.FindAllString(read(t, file), -1) {
+			for _, name := range testName.FindAllString(list, -1) {
+				if !declared[name] {
+					t.Errorf("%s cites the test %s, which does not exist", file, name)
+				}
 			}
 		}
 	}

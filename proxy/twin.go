@@ -15,9 +15,12 @@ import (
 // the program has created is the twin's parent. The invariants are:
 //
 //  1. Every connection of the twin is marked before it carries a request. No connection of the parent is.
+//     Test: TestOnlyMarkedConnectionsGetTheServedRights.
 //  2. The twin has the parent's servers and settings, and is closed with the parent.
+//     Tests: TestTwinHasItsParentsServers, TestTwinIsClosedWithItsParent.
 //  3. Only the parent chooses the cluster (home.go). The twin chooses its own active server in that cluster.
-//  4. The parent's Settle and Status cover the twin.
+//     Test: TestTwinStaysWithItsParentsCluster.
+//  4. The parent's Settle and Status cover the twin. Test: TestStatusCoversTheTwin.
 //  5. The parent's lock is acquired before the twin's.
 
 var _ access.TwinSource = proxyExtension{}

@@ -2,10 +2,13 @@
 // replicated store and store.Memory share it. A victim is chosen in three steps:
 //
 //  1. The database that uses the most of the exceeded limit gives way (max-min fairness); see [Pool].
+//     Test: TestNamedVictimsShareFairly.
 //  2. Within that database, records with similar TTLs form a [Group], and the largest group gives way. So a
 //     few locks or logins are safe beside a large cache, whether their TTLs are shorter or longer.
+//     Tests: TestSmallGroupsSurviveACache, TestLoginsSurviveACacheWithASimilarTTL.
 //  3. Of a sample of that group, the record with the longest idle time per use goes; see [Table]. This approximates
 //     LRU, but a crawler's keys, which are used once, go before keys that have been used repeatedly.
+//     Test: TestRepeatedUseOutweighsRecency.
 //
 // Plain LRU, FIFO and SIEVE have similar hit ratios, but evict idle logins and waiting jobs.
 //

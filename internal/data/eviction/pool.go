@@ -4,16 +4,19 @@ package eviction
 // a pool of one database. The rules are:
 //
 //  1. Above the limit, the largest database loses an evictable record. A database whose evictable records take at most
-//     a tenth of the limit is ranked by those alone, so the locks of a long queue stay.
+//     a tenth of the limit is ranked by those alone, so the locks of a long queue stay. Test: TestQueueIsNeverEvicted.
 //  2. Evictable records may always use a tenth of the limit, even if the total then exceeds the limit. So spared
-//     records never lock out logins.
+//     records never lock out logins. Test: TestQueueIsNeverEvicted.
 //  3. Spared records grow into free space, and at the expense of a database that is at least as large. Otherwise their
 //     growth is refused. Two margins above the limit let consumers work off a queue, and let others keep writing.
+//     Test: TestQueueGrowsToItsShare.
 //  4. Spared records are evicted in one case, which keeps a cache of hashes working. If a database has the pool to
 //     itself, has no Queues, and exceeds the limit with its Objects alone, new Objects replace idle ones (recycling).
-//  5. A write is refused if rule 1 would evict the very records that it stores.
+//     Tests: TestCacheOfHashesKeepsWorking, TestQueueIsNeverEvicted.
+//  5. A write is refused if rule 1 would evict the very records that it stores. Test: TestLargeWriteIsKeptOrRefused.
 //  6. A database gives way to the spared records of other databases only up to half of the limit. So a queue that has
 //     filled the store leaves half of the limit to the logins in another database.
+//     Test: TestQueueLeavesHalfToOtherDatabases.
 //
 // The total is therefore at most 1.6 times the limit: 1.1 for spared records with their margin, and half for the rest.
 type Pool struct {

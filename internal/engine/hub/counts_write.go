@@ -16,10 +16,12 @@ import (
 // This file copies this server's counts to the store. One goroutine writes all scopes.
 //
 //  1. One commit renews all scopes, so an idle server writes no more Raft log entries for many scopes than for one.
+//     Tests: TestOneCommitRenewsManyScopes, TestIdleApplicationsShareTheirLogEntries.
 //  2. A change is written with only the scopes that have changed. A scope with large counts is written less often,
-//     without delaying the others.
+//     without delaying the others. Test: TestNeighborsDelayNoChangeOfTheCounts.
 //  3. All scopes share the server's limit on the size of its counts. If they exceed it, the largest scopes give way.
-//  4. A scope that the store refuses does not keep the others from being written.
+//     Tests: TestLargestScopesGiveWay, TestLargeCountsLeaveRoomForOtherApplications.
+//  4. A scope that the store refuses does not keep the others from being written. Test: TestRefusedScopeStopsNoOther.
 
 const (
 	renewInterval = 3 * time.Second // how often a server writes counts that have not changed

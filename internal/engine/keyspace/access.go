@@ -13,12 +13,15 @@ import (
 // This file applies the cluster's access rules to the Redis and memcached clients of a node; see package access.
 //
 //  1. A transaction is refused before it joins a batch or takes a lock if its client may not read one of Txn.Names.
+//     Test: TestForbiddenTxnReadsNothing.
 //  2. Every method of Tx that reaches data checks the client's rights as of the run's first such call.
 //     Transactions of different clients can therefore share a batch.
-//  3. A command that is a single store request is checked just before that request.
+//     Tests: TestRelayedCommandsKeepTheirClient, TestClientsDoNotShareARequest.
+//  3. A command that is a single store request is checked just before that request. Test: TestMemcachedTextCommands.
 //  4. A client can delay other writers only of records that it may write itself. That goes for key locks, and for the
-//     leases that retry.go calls turns and reservations.
+//     leases that retry.go calls turns and reservations. Test: TestReaderDelaysNoWriter.
 //  5. A commit names its clients, so that the node can check it again until it is applied.
+//     Test: TestSharedCommitOmitsABlockedClient.
 //
 // On a proxy, only the clients with a password have rights to check. If a node refuses a batch, its transactions are
 // retried one at a time, so only those that lack access fail (see mayFitAlone).

@@ -19,35 +19,45 @@
 //
 //  1. The transactions of a batch take effect in order at one instant, the batch's linearization point. That instant
 //     lies after the arrival of every transaction in the batch and before any of their responses.
+//     Test: TestLateTxnValidatesAnOrdinaryRead.
 //  2. Every record that a transaction has examined is in the batch's read set (entry.inReadSet), whether the
 //     transaction then wrote, did not write, was rejected, or failed its WATCH. The whole read set is valid at the
 //     linearization point. A record that was only prefetched is not in the read set, and no result may depend on it.
+//     Test: TestLateTxnSeesAcknowledgedWrite.
 //  3. If the batch writes, the linearization point is its commit, which has the read set as conditions.
+//     Test: TestConsistentReads.
 //  4. If the batch does not write, the linearization point is a read. The read that supplied the data qualifies only if
 //     it was the only read, was not tentative, and began after all transactions had arrived. Otherwise the versions are
 //     read again to validate the read set (batch.validate). A long read counts as one read (longread.go).
+//     Test: TestConsistentReads.
 //  5. No result is returned before the linearization point. If the commit or the validation fails, every transaction of
 //     the batch is retried or gets the error, because its result may depend on changes that were never stored.
+//     Test: TestFailedCommitFailsItsWholeBatch.
 //  6. A transaction is retried only if its changes were certainly not applied. An unknown outcome is reported as
 //     [wire.Disconnected], and so is a partly applied commit. If no commit was sent, the error is [ErrNotExecuted]
-//     (outage.go).
+//     (outage.go). Tests: TestPartialCommitIsAnUnknownOutcome, TestCommitAfterOutdatedRead.
 //  7. The commands of one connection take effect in the order in which they were sent. If the store does not respond
 //     to a write, the commands that have already arrived behind it are not executed.
+//     Tests: TestPipelineTakesEffectInOrder, TestNothingOvertakesAWriteInDoubt.
 //  8. A transaction that keeps losing conflicts eventually gets exclusive access to its records (retry.go).
+//     Test: TestSlowTxnDoesNotStarve.
 //  9. The pages of a large collection are immutable and have no conditions: the version of their root stands for all
 //     of them. So reading a page, from the store or from the cache, does not affect the linearization point.
+//     Test: TestCostOfOneElement.
 //  10. A missing page is a conflict if the read set has changed, and damage otherwise (pages.go).
+//     Tests: TestReadDuringPageReplacement, TestLostPageIsReported.
 //  11. A root becomes visible only together with all of its pages. The commit that stores a root deletes the pages
-//     that the root no longer reaches, or replaces the whole tree (pagecommit.go).
+//     that the root no longer reaches, or replaces the whole tree (pagecommit.go). Test: TestCostOfOneElement.
 //  12. No result depends on a run that has skipped the read of a record or page (scout.go, scoutpages.go).
+//     Tests: TestScoutingAlongAChain, TestTransactionReadsPagesTogether.
 //  13. A message is a write: it is published exactly if its transaction's changes are committed, and a rollback takes
 //     it back. A commit lists messages and changed records in the order of their first writes, so watchers never see
 //     a message before an earlier change. Several changes of one record in a commit make one event (messages.go).
-//     Keyspace notifications are like messages: each is kept, in order (notifications.go).
+//     Keyspace notifications are like messages: each is kept, in order (notifications.go). Test: TestMessagesAreWrites.
 //  14. A change of only the expiry is a write like any other, although it may be committed without the value
-//     (touch.go).
+//     (touch.go). Test: TestTouchFailsAWatch.
 //  15. A tentative read may return outdated records. No result, not even an error, rests on it until a commit or a
-//     validation has confirmed the read set (tentative.go).
+//     validation has confirmed the read set (tentative.go). Test: TestOutdatedValueCausesNoMemoryError.
 //
 // # Optimizations
 //

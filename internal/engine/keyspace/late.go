@@ -15,9 +15,11 @@ import (
 // client gets the reply. Before the commit's transactions return, one more transaction repairs that:
 //
 //  1. A record that still has the commit's version gets its full TTL again. An absolute deadline needs no repair.
+//     Test: TestLateCommitRenewsOnlyItsOwnRecords.
 //  2. If a TTL may have run out, and its transaction has read the record and written nothing else, the outcome is
 //     reported as unknown. That is how a lock is taken or extended, and another client may hold the lock by now.
-//  3. The functions passed to Tx.IfLate correct the times that are part of a value.
+//     Test: TestLateCommitIsCorrected.
+//  3. The functions passed to Tx.IfLate correct the times that are part of a value. Test: TestLateCommitIsCorrected.
 
 // lateRepairs lists what must be corrected if a batch's commit turns out to be late.
 type lateRepairs struct {

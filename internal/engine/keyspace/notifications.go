@@ -15,12 +15,15 @@ import (
 //
 //  1. A notification is committed exactly if its transaction is, and a rollback takes it back. A commit lists
 //     notifications and messages in the order in which the transactions made them.
+//     Test: TestRollbackTakesBackNotifications.
 //  2. A notification is added to the commit's last part so far, if that part names the same record. Otherwise it gets a
 //     part of its own, which checks nothing. So the usual notification costs one or two bytes.
+//     Test: TestNotificationsLikeRedis.
 //  3. Every write in a commit with notifications has at least the code notify.None. Watchers take a write without codes
-//     for a write of a program that sends no notifications.
+//     for a write of a program that sends no notifications. Test: TestNotificationsOfMemcachedWrites.
 //  4. Notifications never make a transaction fail for its size. If the store does not support them, or if they do not
 //     fit into the commit of a single transaction, the commit is sent without any.
+//     Test: TestNotificationsFailNoTransaction.
 
 const (
 	// maxNotificationBytes limits the memory that the notifications of one batch need.

@@ -20,11 +20,13 @@ import (
 //
 //  1. All pages of the tree, changed or not, are written under a new tree number, in several commits. The owner of the
 //     new tree is a temporary record, which clients cannot see. The store evicts nothing for a staged tree, and
-//     limits staged trees separately; see package internalkey.
+//     limits staged trees separately; see package internalkey. Test: TestStagedPagesAreLost.
 //  2. The batch's commit stores the root with the new tree number and deletes the temporary record. The store then
 //     drops the old tree. So the change is still atomic, and only its net growth needs capacity.
+//     Test: TestStagedPagesAreLost.
 //  3. Every commit after the first checks the version of the temporary record, so no page is lost to expiry, eviction
 //     or a flush. If the engine stops halfway, the temporary record expires and takes the pages with it.
+//     Tests: TestStagedPagesAreLost, TestAbandonedStagedPagesExpire.
 
 const (
 	stagingTimeout = time.Minute // the TTL of the temporary owner of a staged tree

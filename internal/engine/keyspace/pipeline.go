@@ -16,11 +16,14 @@ import (
 //
 //  1. A group is one transaction. Its commands run in order, each on the results of the earlier ones, and take effect
 //     at one instant between the arrival of the last command and the response to the first.
+//     Tests: TestPipelineRepliesLikeSingleCommands, TestRefusedGroupIsSplit.
 //  2. Each command succeeds or fails individually. A group that the store refuses as a whole has no effect.
+//     Tests: TestPipelineRepliesLikeSingleCommands, TestRefusedGroupIsSplit.
 //  3. After a refusal, each command gets the response that it would get alone. A full store judges the net effect of a
 //     commit, so it may refuse a new hash, but admit it together with a later EXPIRE or DEL. The bounds of smaller
 //     groups would thus decide which fields of a session are stored. So near a refusal, every command that may add
 //     data runs alone. That includes the next commands of the pipeline, because a group may end within a session.
+//     Tests: TestPipelinesInAFullStore, TestRefusalStoresNoHalfSession.
 
 // Queue is the key that all commands on records pass to [serve.Conn.Begin]. Requests with the same key execute in
 // order, so this keeps a connection's commands in order.

@@ -15,9 +15,13 @@ import (
 //  1. It takes a value only if the record still has the version that the batch has read before. So all records are as
 //     of their first read, and the batch needs no further validation (invariant 4 in doc.go). A changed record is
 //     ignored, and is a conflict only if a command then needs its value.
+//     Tests: TestReadAheadMixesNoVersions, TestReadAheadCausesNoConflict.
 //  2. It leaves alone the records that a command has examined or changed, and adds nothing to the read set.
+//     Test: TestReadAheadKeepsWhatCommandsHaveSeen.
 //  3. It reserves memory first, and does not wait for it. Without memory, each command reads its own value.
+//     Test: TestReadAheadWithLittleMemory.
 //  4. It fetches only about as many bytes as the group can still use before it ends at maxBatchBytes.
+//     Test: TestReadAheadFetchesLittleInVain.
 
 // A readAhead tracks the progress of the running group, and estimates the size of the omitted values.
 type readAhead struct {

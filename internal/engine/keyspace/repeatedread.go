@@ -17,11 +17,14 @@ import (
 //  1. The repeated read is only a prefetch. It is the attempt's first read, is not tentative, and is complete before a
 //     transaction runs. So it is a linearization point by invariant 4 in doc.go, unless the attempt reads another
 //     record or writes. The attempt is then validated or committed like any other.
+//     Tests: TestLongReaderFinishesWhileRecordsExpire, TestRepeatedReadMixesNoInstants.
 //  2. It fetches only the values that the failed attempt has declared or requested. If the batch then reaches a memory
 //     limit, it is retried without a repeated read, because its transactions may need only a few of those values.
+//     Tests: TestRetryPrefetchesNoFurtherValues, TestRepeatedReadLeavesMemoryForNeededValues.
 //  3. A scan is no further read if the key set version is still that of the repeated read. No key was created or
 //     deleted since then, so the scan lacks only keys that have expired or were evicted. It adds those that the
 //     repeated read has found. The others count as expired, as they do between the steps of any scan.
+//     Test: TestScanAfterRepeatedRead.
 
 // minRepeatedRead is the number of records from which a failed attempt's read is repeated. Fewer records soon have a
 // moment without an expiry.

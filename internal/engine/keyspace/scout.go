@@ -15,10 +15,11 @@ import (
 // run (runahead execution):
 //
 //  1. A scouting run sends no more reads. It treats each unread record as absent, and notes its name.
+//     Test: TestScriptReadsKeysOneAtATime.
 //  2. A scouting run is always rolled back, and its result is discarded. The noted records are then prefetched, and the
-//     transaction runs again.
+//     transaction runs again. Test: TestScriptReadsKeysOneAtATime.
 //  3. The number of reads before the next scouting run doubles, so scouting adds only a logarithmic number of runs to a
-//     transaction whose keys depend on the values that it reads.
+//     transaction whose keys depend on the values that it reads. Test: TestScoutingAlongAChain.
 //
 // At a proxy 2 ms from the leader, a script that reads 1,000 keys takes 0.2 s with scouting. Without it, the script
 // exceeds its time limit after 2.3 s.

@@ -15,11 +15,16 @@ import (
 // ways:
 //
 //  1. It commits. The commit has the whole read set as conditions, so the records were current (invariant 3 in doc.go).
+//     Test: TestConcurrentUpdates.
 //  2. It writes nothing, as after an error reply, a failed script, a failed WATCH, a refusal by the access rules, or a
 //     blocking command that finds no data. The read set is then validated with an ordinary read (invariant 4).
+//     Test: TestTentativeReadsFollowWrites.
 //  3. One of its requests is refused, which an outdated record may have caused. The read set is then validated too.
+//     Test: TestCommitAfterOutdatedRead.
 //  4. It has a conflict, and is retried. Only the first attempt of a batch reads tentatively.
+//     Test: TestLongReaderReadsTentatively.
 //  5. The store fails or does not respond. That error says nothing about the records.
+//     Test: TestUnconfirmedRefusalIsNotReported.
 //
 // Pages and scans are never read tentatively. An outdated root whose pages are gone is a conflict (invariant 10).
 //

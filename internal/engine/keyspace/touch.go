@@ -13,9 +13,11 @@ import (
 // these reasons:
 //
 //  1. A touch is a write of a record in the read set, so it is conditional on the version that the batch read.
+//     Test: TestTouchIsConditional.
 //  2. The entry of a touched record may lack the value. The value is read when a transaction asks for it, and counts
-//     only if the record still has that version.
+//     only if the record still has that version. Test: TestSetExpiry.
 //  3. If the store refuses a touch, nothing has changed. The batch is retried, and then stores the whole value.
+//     Test: TestSetExpiry.
 
 // SetExpiry gives the record named n the expiry in the fields Timeout, ExpiresAt and ExactExpiry of expiry. It does
 // nothing if the record does not exist. It has the effect of Get followed by Put, but usually needs no value.

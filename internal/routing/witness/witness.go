@@ -8,13 +8,15 @@
 //
 //  1. The leader skips its quorum check only if it leads in the Proof's term, and forms a quorum with the witness.
 //     Otherwise it serves an ordinary read.
+//     Tests: TestLeaderChecksTheProof, TestAcceptsWitness, TestProofNeedsAQuorum, TestReplacedNodeIsNoWitness.
 //  2. The proxy uses the leader's response only after the witness has returned the same Proof. Otherwise it discards
-//     the response, and sends an ordinary read.
+//     the response, and sends an ordinary read. Test: TestDeposedLeader.
 //  3. The proxy sends both requests after the read has arrived. Terms only grow, so no newer leader had been elected
-//     when the read arrived. No clock is involved.
+//     when the read arrived. No clock is involved. Test: TestDeposedLeader.
 //  4. A Proof counts only for the read that carries it, and never reaches a store call that serves other requests too.
-//     A client that sends a false Proof therefore deceives only itself.
+//     A client that sends a false Proof therefore deceives only itself. Test: TestProofHoldsForOneRead.
 //  5. A node gives a Proof only while it is a ready voter and follows a leader.
+//     Tests: TestOnlyFollowersGiveProofs, TestCopyIsNoWitness, TestDivergedNodeIsNoWitness.
 //
 // The two sides are in proxy/witness.go and raftstore/witness.go.
 package witness

@@ -1,9 +1,3 @@
-// Package workload runs Redis clients against a cluster and checks their responses. The simulation and the soak test
-// use it while they inject faults.
-//
-// A workload repeats a short round. Each round uses new keys and checks its own history, so a write with an unknown
-// outcome cannot disturb a later round. The workloads use databases 0 and 3 to 6. They assume that every node runs this
-// build, that FLUSHDB is allowed, and that nothing else deletes, evicts or restores their records.
 package workload
 
 import (

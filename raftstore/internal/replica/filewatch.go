@@ -24,6 +24,8 @@ import (
 //  1. A file is lost if its path leads nowhere, or to a different file than the node has open.
 //  2. A node with lost files keeps running, because its open files may be the only copy of the data.
 //  3. The report ends if the files return.
+//
+// Test of 1 to 3: TestLostFileIsReportedUntilItReturns.
 
 // A fileWatch holds the files that a restart needs. It is safe for concurrent use.
 type fileWatch struct {

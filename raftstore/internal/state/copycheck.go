@@ -15,7 +15,9 @@ import (
 //     both sums are kept per generation.
 //  3. A compaction compares the sums while no flush can run. That reads no item, so the final pause does not grow.
 //  4. A backup compares the keys that it has visited with those that checkFile has found in the same transaction. The
-//     machine's index cannot serve for that, because it is ahead of the file.
+//     machine's index cannot serve for that, because it is ahead of the file. Test: TestBackupWithMissingKeysFails.
+//
+// Tests of 1 to 3: TestCopyWithOtherKeysIsRefused, TestCompactWhileApplying.
 
 var (
 	errCopyDiffers   = errors.New("the copy has other keys than the file, which stays in use; please report this bug")

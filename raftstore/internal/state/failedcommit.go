@@ -13,7 +13,9 @@ import (
 // transactions still need them, and the next commit overwrites those pages. The invariants are:
 //
 //  1. After such a failure, every stream and compaction has ended its read transaction before the next commit begins.
+//     Tests: TestBackupDuringFailedCommit, TestCompactionDuringFailedCommit.
 //  2. A commit that has failed earlier frees no such pages, and aborts nothing. So a full disk spares a running backup.
+//     Tests: TestBackupDuringFailedCommit, TestCompactionDuringFailedCommit.
 //  3. A read of single items is not aborted. It would have to outlast minRetryPause, and its checksums would then make
 //     it fail rather than return a wrong value.
 

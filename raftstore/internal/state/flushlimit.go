@@ -6,11 +6,13 @@ import "math"
 // each change may lie in another leaf, however small the change is. The invariants are:
 //
 //  1. Apply waits while more than maxChanges changes wait for the next flush. A flush cannot divide a log entry, so the
-//     last entry may exceed that limit.
+//     last entry may exceed that limit. Tests: TestWhichChangesMakeApplyWait, TestApplyContinuesDuringTheFlush.
 //  2. A change counts if the flush may need a leaf for it. An item that is overwritten before the flush does not count.
 //     Neither does an expired item, because items expire in the order of their keys, which empties whole leaves.
+//     Tests: TestWhichChangesMakeApplyWait, TestApplyContinuesDuringTheFlush.
 //  3. The deletion of leftovers (sweep.go) and of garbage (garbage.go) can be postponed, so it never makes Apply wait.
 //     Each flush takes a part of it that is in proportion to maxChanges.
+//     Tests: TestSweepDoesNotMakeApplyWait, TestPostponedDeletionsAreLimited.
 
 // pagesPerChange is the memory that the process must have per change in a flush, in pages of the state file. A leaf
 // seldom takes more than two pages, so the changes take a quarter of the memory at most. They also take no more than

@@ -15,11 +15,14 @@ import (
 // are:
 //
 //  1. Only a value that is being deleted is unlinked, so a transient read error destroys no live value.
+//     Test: TestTouchDuringReadError.
 //  2. The key leaves the file and its sum in the same transaction, so it never returns.
+//     Tests: TestRemovalRepairsDamagedValue, TestDamagedLoginExpires.
 //  3. No freelist is stored while pages are leaked, because an incomplete list makes the file invalid. That holds from
 //     the first attempt to commit, because a commit that has failed may still have changed the file.
+//     Tests: TestRemovalRepairsDamagedValue, TestDamagedLoginExpires, TestUnlinkOnFullDisk.
 //  4. The flush waits for disk space before it commits. After a failed commit, bbolt would scan the damaged file, and
-//     crash.
+//     crash. Test: TestUnlinkOnFullDisk.
 
 // deleteItem deletes the item with the given key, and unlinks it if it is damaged.
 func (set *flushSet) deleteItem(items *summedBucket, key []byte) error {

@@ -13,8 +13,11 @@ import (
 // The list has no checksum, and a wrong entry would make bbolt overwrite data. So the invariants are:
 //
 //  1. A file or a Version is valid only if its list names exactly the pages that are not in use, in ascending order.
+//     Test: TestEveryBitOfFreelistIsChecked.
 //  2. A commit frees the pages of the previous list, as the list's header describes them. Update checks that header.
+//     Test: TestUpdateDistrustsFreelist.
 //  3. After a failed commit, bbolt reads the list again. Update then validates the file.
+//     Test: TestUpdateDistrustsFreelist.
 
 const (
 	pageNumberSize = 8
