@@ -22,11 +22,14 @@ import (
 const adminPage = "admin-api.md"
 
 var (
-	// routeRow matches the route and the role in a row of the page.
-	routeRow  = regexp.MustCompile("(?m)^\\| `([A-Z]+ /[^`]*)` \\| (\\w+) \\|")
-	firstCell = regexp.MustCompile(`(?m)^\|[^|]*`)
-	fieldName = regexp.MustCompile("`(\\w+)`")
+	// listedRoute matches a route and its method.
+	listedRoute = regexp.MustCompile("`((GET|POST) /[^`]*)`")
+	firstCell   = regexp.MustCompile(`(?m)^\|[^|]*`)
+	fieldName   = regexp.MustCompile("`(\\w+)`")
 )
+
+// roleOfMethod holds the role that, according to the page, each method needs.
+var roleOfMethod = map[string]string{"GET": "monitor", "POST": "admin"}
 
 // TestAdminRoutes sends each route in the source to a node and a proxy, and checks that the page lists exactly the
 // routes that each of them serves, with the roles that they demand.
@@ -44,8 +47,8 @@ func TestAdminRoutes(t *testing.T) {
 			}
 		}
 		heading := "## Routes of a " + d.kind
-		for _, row := range routeRow.FindAllStringSubmatch(section(t, heading), -1) {
-			listed = append(listed, row[1]+" for the role "+row[2])
+		for _, row := range listedRoute.FindAllStringSubmatch(section(t, heading), -1) {
+			listed = append(listed, row[1]+" for the role "+roleOfMethod[row[2]])
 		}
 		checkListed(t, heading, listed, served)
 	}
