@@ -42,11 +42,13 @@ func (s Symptom) withoutOrigin() Symptom {
 	return s
 }
 
-// listProxies returns a phrase such as "a, b, c and 7 more" for the sorted names.
+// listProxies returns a phrase such as "a, proxy b, proxy c and 7 more" for the sorted names. It follows the word
+// "proxy", which it repeats so that a search for one proxy also finds a merged warning.
 func listProxies(names []string) string {
 	names = slices.Compact(names)
-	if len(names) <= maxNamedProxies {
-		return strings.Join(names, ", ")
+	list := strings.Join(names[:min(len(names), maxNamedProxies)], ", proxy ")
+	if len(names) > maxNamedProxies {
+		list += fmt.Sprintf(" and %d more", len(names)-maxNamedProxies)
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamedProxies], ", "), len(names)-maxNamedProxies)
+	return list
 }

@@ -114,7 +114,7 @@ func TestManyProxiesDoNotHideOtherWarnings(t *testing.T) {
 	send(tracker, "last", "worker", EncodeReport([]Symptom{other}, Validity{}))
 	tracker.Add(flush, repeatedly)
 	got := tracker.Warnings()[KindRefusedRequests]
-	want := []string{"the Redis command", "proxy web000, web001, web002 and 497 more: ", "proxy worker: "}
+	want := []string{"the Redis command", "proxy web000, proxy web001, proxy web002 and 497 more: ", "proxy worker: "}
 	if !slices.EqualFunc(got, want, strings.HasPrefix) {
 		t.Errorf("the warnings are %q", got)
 	}
