@@ -85,8 +85,8 @@ func (s *Server) planErasure(ctx context.Context, p *access.Policy, req *AccessR
 		d := &result.Databases[i]
 		d.Erased = d.KeptBecause == ""
 		if d.Erased && req.Confirmed != nil && !slices.Contains(req.Confirmed, d.DB) {
-			return conflict(fmt.Sprintf("the rules have changed, so database %d would be erased too; nothing was erased",
-				d.DB), "Repeat the command.")
+			const message = "the rules have changed, so database %d would be erased too; nothing was erased"
+			return conflict(fmt.Sprintf(message, d.DB), "Repeat the command.")
 		}
 	}
 	return err
