@@ -21,7 +21,7 @@ jobs:
         include:
           - {name: test, run: make test}
           - {name: test-skipped, run: make test test-skipped} # "make test" lists the tests that it skips
-          - {name: race, run: make race, go: 1.27.x} # with Go 1.26, the race detector may use only one CPU
+          - {name: race, run: make race}
           - {name: lint, run: make lint}
           - {name: upgrade, run: "make upgrade FROM=first,last"}
           - {name: interop, run: make interop INTEROP_SKIP=TestJobQueues}
@@ -37,11 +37,11 @@ jobs:
           fetch-depth: 0 # the upgrade tests build the earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version: ${{ matrix.go || '1.26.x' }}
+          go-version: 1.27.x
           check-latest: true
       - uses: actions/setup-node@v4
         with:
-          node-version: 20 # Debian has Node.js 18, which is too old for some libraries of "make interop"
+          node-version: 26 # Debian has Node.js 18, which is too old for some libraries of "make interop"
       - name: Let tests run programs from /dev/shm, which Docker mounts with noexec
         run: mount -o remount,exec /dev/shm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -20,7 +20,7 @@ jobs:
         include:
           - {name: sim, run: make sim}
           - {name: sim-mutants, run: make sim-mutants}
-          - {name: soak, run: make soak, go: 1.27.x, minutes: 360} # uses the race detector
+          - {name: soak, run: make soak, minutes: 360}
           - {name: stress, run: make stress, minutes: 360}
           - {name: upgrade, run: make upgrade} # from every cluster level
           - {name: fuzz, run: make fuzz}
@@ -48,12 +48,12 @@ jobs:
           fetch-depth: 0 # the upgrade tests build the earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version: ${{ matrix.go || '1.26.x' }}
+          go-version: 1.27.x
           check-latest: true
       - uses: actions/setup-node@v4
         with:
           # Debian has Node.js 18, which is too old for some libraries of "make interop".
-          node-version: ${{ matrix.node || 20 }}
+          node-version: ${{ matrix.node || 26 }}
       - name: Let tests run programs from /dev/shm, which Docker mounts with noexec
         run: mount -o remount,exec /dev/shm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

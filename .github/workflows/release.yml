@@ -18,7 +18,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # The programs contain the standard library, so they need its security fixes.
           cache: false
       - run: make dist VERSION="${GITHUB_REF_NAME#v}"

@@ -50,7 +50,7 @@ func Frameworks() []Framework {
 		{Name: "Sidekiq", Needs: []string{"/usr/bin/ruby", "/usr/share/doc/ruby-sidekiq"},
 			interpreter: "/usr/bin/ruby", script: "sidekiq_jobs.rb"},
 		{Name: "BullMQ", Needs: []string{"node", "npm"}, interpreter: "node", script: "bullmq_jobs.js",
-			modules: []string{"bullmq@6.7.6", "ioredis@6.2.0"}},
+			modules: []string{"bullmq@6.9.14", "ioredis@6.2.0"}},
 	}
 }
 

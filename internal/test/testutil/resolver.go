@@ -64,8 +64,6 @@ func (r *Resolver) LookupNetIP(ctx context.Context, network, host string) (found
 	r.lookups++
 	all, fault := r.hosts[host], r.fault
 	r.mu.Unlock()
-	// Use no timer without a delay. The race detector can crash if two goroutines in a bubble read expired timers at
-	// the same time; see golang/go#78156.
 	if fault.Delay > 0 {
 		select {
 		case <-time.After(fault.Delay):

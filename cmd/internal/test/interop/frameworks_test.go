@@ -37,8 +37,8 @@ func script(name, interpreter string, needs ...string) framework {
 
 func frameworks() []framework {
 	node := script("node.js", "node", "npm")
-	node.modules = []string{"ioredis@6.2.0", "redis@6.4.0", "connect-redis@9.0.0", "express-session@1.19.0",
-		"rate-limiter-flexible@11.6.2", "redlock@4.2.0"}
+	node.modules = []string{"ioredis@6.2.0", "redis@6.4.0", "connect-redis@11.0.0", "express-session@1.19.0",
+		"rate-limiter-flexible@11.10.0", "redlock@4.2.0"}
 	return []framework{
 		script("symfony.php", "php", "/usr/share/php/Symfony/Component/Cache", "/usr/share/php/Symfony/Component/Lock",
 			"/usr/share/doc/php-redis"),

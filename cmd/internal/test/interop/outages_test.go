@@ -43,7 +43,7 @@ var celeryApp = outageApp{queue: true, framework: outageScript("Celery", "/usr/b
 	"/usr/share/doc/python3-celery", "/usr/share/doc/python3-redis")}
 
 // nodeAppModules lists the npm modules of the applications for Node.js.
-var nodeAppModules = []string{"bullmq@6.7.6", "ioredis@6.2.0", "redis@6.4.0", "socket.io@4.8.4",
+var nodeAppModules = []string{"bullmq@6.9.14", "ioredis@6.2.0", "redis@6.4.0", "socket.io@4.8.4",
 	"socket.io-client@4.8.4", "@socket.io/redis-adapter@8.3.0"}
 
 // outageApps returns the applications that are installed, and skips a subtest for each of the others.

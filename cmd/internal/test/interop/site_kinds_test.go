@@ -155,7 +155,7 @@ func fpmPool(t *testing.T, at endpoints, workers int, flags ...string) (_ []inst
 
 // installExpress installs Express and its Redis session store, and returns the directory of the modules.
 func installExpress(t *testing.T) string {
-	w := framework{modules: []string{"express@5.1.0", "express-session@1.19.0", "connect-redis@9.0.0", "redis@6.4.0"}}
+	w := framework{modules: []string{"express@5.3.0", "express-session@1.19.0", "connect-redis@11.0.0", "redis@6.4.0"}}
 	w.installModules(t, t)
 	return filepath.Join(w.moduleDir, "node_modules")
 }
