@@ -19,6 +19,8 @@ import (
 //  3. The pieces of a large transaction take memory on every member, whichever process executes it. So the leader
 //     refuses the pieces that would not fit on a quorum; see pieceGate.
 //  4. Both always get budget.MinSize. So a full node still takes a command of 4 MiB, or a transaction of twice that.
+//  5. That is more than a full node can spare for concurrent commands, so a full follower forwards few large writes at
+//     a time; see admitForward in package raftstore.
 
 // transitBytes is the memory for the copies of a transaction's pieces on their way through the Raft log.
 const transitBytes = 16 << 20
