@@ -220,8 +220,7 @@ func passReset(err error, nc net.Conn) {
 
 // shortError returns the text of err without the addresses that package net adds.
 func shortError(err error) string {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err.Error()
 	}
 	return err.Error()

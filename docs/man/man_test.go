@@ -125,7 +125,7 @@ var (
 func parseUsage(usage string) map[string]flag {
 	flags := map[string]flag{}
 	name := ""
-	for _, line := range strings.Split(usage, "\n") {
+	for line := range strings.SplitSeq(usage, "\n") {
 		if usageAlias.MatchString(line) {
 			name = ""
 			for _, alias := range []string{"h", "help", "?"} {
@@ -160,7 +160,7 @@ func parsePage(page string) map[string]flag {
 	_, options, _ := strings.Cut(page, "\n.Sh OPTIONS\n")
 	options, _, _ = strings.Cut(options, "\n.Sh ")
 	var names []string
-	for _, line := range strings.Split(options, "\n") {
+	for line := range strings.SplitSeq(options, "\n") {
 		item, ok := strings.CutPrefix(line, ".It Fl ")
 		if !ok {
 			for _, name := range names {

@@ -127,8 +127,7 @@ func TestAdminFields(t *testing.T) {
 
 // jsonFields returns the names of a struct's fields in JSON. It omits an embedded Process, which has its own table.
 func jsonFields(object reflect.Type) (names []string) {
-	for i := range object.NumField() {
-		field := object.Field(i)
+	for field := range object.Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		switch {
 		case field.Type == reflect.TypeFor[raftstore.Process]():

@@ -176,7 +176,7 @@ func TestProxyReadsOnlyTheServedDigests(t *testing.T) {
 			testutil.OK(t, err)
 			counts, err := access.CountStoredPasswords(record.Value)
 			testutil.OK(t, err)
-			for _, name := range strings.Fields(want) {
+			for name := range strings.FieldsSeq(want) {
 				counts[name]--
 			}
 			for name, n := range counts {

@@ -27,19 +27,19 @@ func (cc *clientConn) describe(names []string) reply.Static {
 }
 
 var commandSubcommands = newSubcommands("command",
-	&tableRow{Spec: command.Spec{Name: "count", Arity: 2}, reach: ownClient,
+	&tableRow{Name: "count", Arity: 2, reach: ownClient,
 		run: func(n *clientConn, _ [][]byte) reply.Static {
 			return reply.Static(reply.AppendHeader(nil, ':', len(n.s.table)))
 		}},
-	&tableRow{Spec: command.Spec{Name: "docs", Arity: -2}, reach: ownClient,
+	&tableRow{Name: "docs", Arity: -2, reach: ownClient,
 		run: func(n *clientConn, _ [][]byte) reply.Static {
 			return reply.Static(n.AppendMap(nil, 0))
 		}},
-	&tableRow{Spec: command.Spec{Name: "getkeys", Arity: -4}, reach: ownClient, run: (*clientConn).getKeys},
-	&tableRow{Spec: command.Spec{Name: "getkeysandflags", Arity: -4}, reach: ownClient, run: (*clientConn).getKeys,
+	&tableRow{Name: "getkeys", Arity: -4, reach: ownClient, run: (*clientConn).getKeys},
+	&tableRow{Name: "getkeysandflags", Arity: -4, reach: ownClient, run: (*clientConn).getKeys,
 		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
-	&tableRow{Spec: command.Spec{Name: "list", Arity: -2}, reach: ownClient, run: (*clientConn).listCommands},
-	&tableRow{Spec: command.Spec{Name: "info", Arity: -2}, reach: ownClient,
+	&tableRow{Name: "list", Arity: -2, reach: ownClient, run: (*clientConn).listCommands},
+	&tableRow{Name: "info", Arity: -2, reach: ownClient,
 		run: func(n *clientConn, args [][]byte) reply.Static {
 			if len(args) == 2 {
 				return n.command(nil)

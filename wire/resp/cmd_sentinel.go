@@ -12,7 +12,6 @@ import (
 
 	"github.com/distcache/distcache/internal/routing/topology"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -20,22 +19,22 @@ import (
 // This file implements the SENTINEL command. sentinel.go explains which node is the master.
 
 var sentinelSubcommands = newSubcommands("sentinel",
-	&tableRow{Spec: command.Spec{Name: "get-master-addr-by-name", Arity: 3}, reach: ownClient,
+	&tableRow{Name: "get-master-addr-by-name", Arity: 3, reach: ownClient,
 		run: describing((*clientConn).sentinelMasterAddress)},
-	&tableRow{Spec: command.Spec{Name: "masters", Arity: 2}, reach: ownClient,
+	&tableRow{Name: "masters", Arity: 2, reach: ownClient,
 		run: describing((*clientConn).sentinelMasters)},
-	&tableRow{Spec: command.Spec{Name: "master", Arity: 3}, reach: ownClient,
+	&tableRow{Name: "master", Arity: 3, reach: ownClient,
 		run: describing((*clientConn).sentinelMaster)},
-	&tableRow{Spec: command.Spec{Name: "replicas", Arity: 3}, reach: ownClient,
+	&tableRow{Name: "replicas", Arity: 3, reach: ownClient,
 		run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: command.Spec{Name: "slaves", Arity: 3}, reach: ownClient,
+	&tableRow{Name: "slaves", Arity: 3, reach: ownClient,
 		run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: command.Spec{Name: "sentinels", Arity: 3}, reach: ownClient,
+	&tableRow{Name: "sentinels", Arity: 3, reach: ownClient,
 		run: describing((*clientConn).sentinelSentinels)},
-	&tableRow{Spec: command.Spec{Name: "ckquorum", Arity: 3}, reach: ownClient,
+	&tableRow{Name: "ckquorum", Arity: 3, reach: ownClient,
 		run: describing((*clientConn).sentinelCheckQuorum)},
-	&tableRow{Spec: command.Spec{Name: "myid", Arity: 2}, reach: ownClient, run: (*clientConn).sentinelMyID},
-	&tableRow{Spec: command.Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"}, reach: serverWide,
+	&tableRow{Name: "myid", Arity: 2, reach: ownClient, run: (*clientConn).sentinelMyID},
+	&tableRow{Name: "failover", Arity: 3, ACL: "admin dangerous", reach: serverWide,
 		run: describing((*clientConn).sentinelFailover)})
 
 // describing turns do into the handler of a SENTINEL subcommand. The handler calls do with the current state of the

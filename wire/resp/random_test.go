@@ -195,7 +195,7 @@ func randomCommand(r *rand.Rand) []string {
 		if i > 0 && r.IntN(3) > 0 {
 			continue
 		}
-		for _, word := range strings.Fields(part) {
+		for word := range strings.FieldsSeq(part) {
 			of, several := strings.CutSuffix(word, "+")
 			n := 1
 			if several {

@@ -280,8 +280,7 @@ func (c *Client) explainUnsupported(ctx context.Context, what string, why error)
 // connection was made and ctx is not done, the listener probably speaks another protocol, so the result also wraps
 // ErrNotAdmin.
 func transportError(ctx context.Context, err error) error {
-	var outer *url.Error
-	if errors.As(err, &outer) {
+	if outer, ok := errors.AsType[*url.Error](err); ok {
 		err = outer.Err
 	}
 	if errors.Is(err, ErrUnreachable) || ctx.Err() != nil {

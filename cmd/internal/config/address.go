@@ -55,8 +55,7 @@ func ParseHostPort(text string, optionalHost bool) (string, error) {
 	}
 	host, port, err := net.SplitHostPort(hostPort)
 	if err != nil {
-		var addr *net.AddrError
-		if errors.As(err, &addr) {
+		if addr, ok := errors.AsType[*net.AddrError](err); ok {
 			return "", fmt.Errorf("%q: %s", text, addr.Err)
 		}
 		return "", err

@@ -38,7 +38,7 @@ func (s *Set) complete(w io.Writer, words []string) {
 	case open != nil && shellCompletions[open.arg] != "":
 		fmt.Fprintln(w, shellCompletions[open.arg])
 	case open != nil && strings.Contains(open.arg, "|"):
-		for _, word := range strings.Split(open.arg, "|") {
+		for word := range strings.SplitSeq(open.arg, "|") {
 			offer(word, "")
 		}
 	case open != nil:

@@ -97,12 +97,10 @@ func Exit(program string, err error, stderr io.Writer) int {
 		return 1
 	}
 	fmt.Fprintf(stderr, "%s: %v\n", program, err)
-	var usage *UsageError
-	var hint *HintError
-	if errors.As(err, &hint) {
+	if hint, ok := errors.AsType[*HintError](err); ok {
 		fmt.Fprintln(stderr, hint.Hint)
 	}
-	if errors.As(err, &usage) {
+	if _, ok := errors.AsType[*UsageError](err); ok {
 		fmt.Fprintf(stderr, "Run \"%s -h\" for usage.\n", program)
 		return 2
 	}

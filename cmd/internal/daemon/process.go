@@ -39,8 +39,7 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 	defer stop()
 	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateSignalWindow, stop) })
 	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	var status exitStatus
-	if errors.As(err, &status) {
+	if status, ok := errors.AsType[exitStatus](err); ok {
 		return int(status)
 	}
 	// Print the error through a queue with a timeout, so that a blocked standard error cannot prevent the exit.

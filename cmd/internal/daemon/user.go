@@ -102,8 +102,7 @@ func FindGroup(s string) (int, error) {
 	if isID(s) {
 		return strconv.Atoi(s)
 	}
-	var unknown user.UnknownGroupError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[user.UnknownGroupError](err); ok {
 		return 0, fmt.Errorf("there is no group %q", s)
 	}
 	return 0, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -298,9 +299,7 @@ func FuzzPaged(f *testing.F) {
 			},
 		} {
 			m := &memoryPages{pages: map[Secret][]byte{}, puts: original.puts}
-			for s, p := range original.pages {
-				m.pages[s] = p
-			}
+			maps.Copy(m.pages, original.pages)
 			m.pages[Secret{6: byte(n >> 8), 7: byte(n)}] = page
 			if c, err := OpenPaged(kind, root, m); err == nil && c.n > 0 {
 				func() {

@@ -32,7 +32,7 @@ func TestResolve(t *testing.T) {
 	} {
 		b.Set("many", strings.Fields(try.many)...)
 		var addresses []wire.Address
-		for _, word := range strings.Fields(try.addresses) {
+		for word := range strings.FieldsSeq(try.addresses) {
 			addresses = append(addresses, testutil.Address(t, word))
 		}
 		n.Set(addresses)

@@ -73,8 +73,7 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 			a, _ := storetest.Serve(t, bad, "")
 			l := newLedger(t, a)
 			err := runLedger(t, l, func(c Counts) bool { return c.Added > 20000 })
-			var wrong *Violations
-			if !errors.As(err, &wrong) {
+			if _, ok := errors.AsType[*Violations](err); !ok {
 				t.Fatalf("the fault was not detected: %v, %+v", err, l.Counts())
 			}
 			t.Log(err)

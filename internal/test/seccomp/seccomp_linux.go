@@ -33,8 +33,7 @@ var Proceed = Response{flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 
 // Result returns the response that ends a call with value, or with the errno in err.
 func Result(value int, err error) Response {
-	var errno unix.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
 		return Response{errno: -int32(errno)}
 	}
 	return Response{value: int64(value)}

@@ -102,7 +102,7 @@ var errTimeout = errors.New("timeout")
 // list 0.
 func parseTxn(call time.Duration, text string, err error) txn {
 	t := txn{Span: lincheck.Span{Call: call, Ret: call + 2}, err: err}
-	for _, field := range strings.Fields(text) {
+	for field := range strings.FieldsSeq(text) {
 		request, response, _ := strings.Cut(field, "=")
 		op, r := listOp{int(request[0] - '0'), strings.TrimPrefix(request[1:], "+")}, reply{text: response}
 		for _, value := range response {

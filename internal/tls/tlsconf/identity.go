@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/distcache/distcache/internal/base/nodename"
@@ -60,10 +61,8 @@ func ParseIdentity(s string) (Identity, error) {
 }
 
 func (r Role) check() error {
-	for _, known := range Roles {
-		if r == known {
-			return nil
-		}
+	if slices.Contains(Roles, r) {
+		return nil
 	}
 	return fmt.Errorf("the role must be node, client, admin or monitor, not %.100q", string(r))
 }

@@ -88,7 +88,7 @@ func readImage(t *testing.T) image {
 		case "ENTRYPOINT":
 			testutil.OK(t, json.Unmarshal([]byte(rest), &im.entrypoint))
 		case "ENV":
-			for _, setting := range strings.Fields(rest) {
+			for setting := range strings.FieldsSeq(rest) {
 				name, val, _ := strings.Cut(setting, "=")
 				im.env[name] = val
 			}

@@ -2,6 +2,7 @@ package docscheck
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -123,9 +124,7 @@ func (r *guideRunner) compare(command string) {
 			return status == r.step.status
 		}
 		ids, ok := matchOutput(r.step.output, printed)
-		for shown, printed := range ids {
-			r.ids[shown] = printed
-		}
+		maps.Copy(r.ids, ids)
 		return ok
 	}
 	tool, _, _ := strings.Cut(command, " ")

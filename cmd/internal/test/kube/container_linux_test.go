@@ -70,7 +70,7 @@ func (c *container) setCommand() error {
 		return err
 	}
 	c.env = map[string]string{}
-	for _, setting := range strings.Fields(string(imageEnv.FindSubmatch(image)[1])) {
+	for setting := range strings.FieldsSeq(string(imageEnv.FindSubmatch(image)[1])) {
 		name, value, _ := strings.Cut(setting, "=")
 		c.env[name] = value
 	}

@@ -79,7 +79,7 @@ func (c *cluster) runBackupJob(name string) {
 // backupFiles returns the sorted paths that a job sees for the files in the backup volume.
 func (c *cluster) backupFiles() (paths []string) {
 	c.t.Helper()
-	for _, path := range strings.Fields(c.run("ls ../claims/*/*.backup")) {
+	for path := range strings.FieldsSeq(c.run("ls ../claims/*/*.backup")) {
 		paths = append(paths, "/backup/"+filepath.Base(path))
 	}
 	return paths

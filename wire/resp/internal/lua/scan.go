@@ -28,7 +28,7 @@ type token struct {
 
 var reserved = func() map[string]bool {
 	all := make(map[string]bool)
-	for _, w := range strings.Fields(`and break do else elseif end false for function if in local nil not or repeat
+	for w := range strings.FieldsSeq(`and break do else elseif end false for function if in local nil not or repeat
 		return then true until while`) {
 		all[w] = true
 	}

@@ -211,10 +211,7 @@ func (t *Table) next(c cursor) (key, value Value, nextCursor cursor) {
 		}
 		c = -1
 	}
-	i := int(-c) - 1
-	if i < t.first {
-		i = t.first
-	}
+	i := max(int(-c)-1, t.first)
 	for atFirst := i == t.first; i < len(t.pairs); i++ {
 		if p := &t.pairs[i]; p.value != nil {
 			if atFirst && !t.readOnly {

@@ -4,7 +4,7 @@ package lua
 // global.
 
 // A node is an expression in the syntax tree.
-type node interface{}
+type node any
 
 type (
 	constant struct{ v Value }
@@ -89,7 +89,7 @@ type capture struct {
 }
 
 // A statement is a statement in the syntax tree: one of the types below, or a *call.
-type statement interface{}
+type statement any
 
 type (
 	localNode struct {

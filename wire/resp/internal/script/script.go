@@ -103,7 +103,7 @@ func (s *Script) readFlags(text string) (rest string, err error) {
 		if !is {
 			return "", refusal("Unknown lua shebang option: %s", word)
 		}
-		for _, name := range strings.Split(names, ",") {
+		for name := range strings.SplitSeq(names, ",") {
 			flag, is := flagNames[name]
 			if !is && names != "" {
 				return "", refusal("Unexpected flag in script shebang: %s", name)
