@@ -29,7 +29,7 @@ func TestBorrowedBufferFitsItsRequest(t *testing.T) {
 		MaxMessage: maxLine,
 		Limits:     Limits{MaxHeld: 16 << 10},
 	})
-	memory := budget.New(budget.MinSize)
+	memory := budget.New(10 * maxLine) // Its pool for input holds one request, so borrowing twice would fail.
 	s.SetBudget(memory)
 	c := dialPipe(s)
 	defer c.Close()
