@@ -23,7 +23,7 @@ import (
 //     the rule is still there, and the request can be repeated.
 //  2. The state machine refuses a write that was checked against the deleted rule; see raftstore/checkedwrite.go. That
 //     does not cover the clients of an unrestricted proxy. So the passwords are removed first, a lease earlier.
-//  3. A client without a rule may be unrestricted, and go on writing. The request then fails, and names the databases.
+//  3. A client without a rule may be unrestricted, and keep writing. The request then fails, and names the databases.
 
 // eraseApplication runs the action "remove" with Erase.
 func (s *Server) eraseApplication(ctx context.Context, req *AccessRequest, result *Access) (*access.Policy, error) {
@@ -78,7 +78,7 @@ func (s *Server) revokePasswords(ctx context.Context, p *access.Policy, req *Acc
 	return nil
 }
 
-// planErasure sets result.Databases to the databases of the name's rule in p, and marks those that are to be erased.
+// planErasure sets result.Databases to the databases of the name's rule in p, and marks those that will be erased.
 func (s *Server) planErasure(ctx context.Context, p *access.Policy, req *AccessRequest, result *Access) (err error) {
 	result.Databases, err = s.describeRemoval(ctx, p, req.Name)
 	for i := range result.Databases {
