@@ -22,7 +22,7 @@ func (s storeExtension) CommandMemory() int {
 const maxForwardedBytes = 2 << 20
 
 // admitForward waits until n has the memory to forward ops, and returns a function that releases that memory.
-// Forwarding makes up to three more copies of a write. The smallest budget exceeds what a full node has to spare, so
+// Forwarding makes two more copies of a write. The smallest budget exceeds what a full node has to spare, so
 // the copies of many large writes would kill the node. The error is errRetry, because nothing has been sent.
 func (s *Store) admitForward(ctx context.Context, n *node, ops []entry.Op) (release func(), err error) {
 	var size int64

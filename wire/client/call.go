@@ -12,7 +12,7 @@ import (
 type call struct {
 	op      wire.Op
 	uid     uint32
-	frames  []byte              // the encoded request
+	frames  []byte              // the encoded request; nil once the writer has taken over a large one
 	list    *callList           // the list in the send queue that holds this request; nil if it is not queued
 	unsent  bool                // whether a write failed before any byte of this request was sent
 	fn      func([]byte, error) // callback for the response; nil if the caller waits on the channel done

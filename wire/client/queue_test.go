@@ -6,6 +6,25 @@ import (
 	"testing"
 )
 
+// TestLargeRequestIsNotCopied checks that the writer takes over the buffer of a large request, and that neither the
+// call nor the connection keeps a large buffer.
+func TestLargeRequestIsNotCopied(t *testing.T) {
+	c := &Conn{}
+	frames := make([]byte, maxWrite+1)
+	large := &call{uid: 1, frames: frames}
+	c.queue.add(large)
+	c.queue.add(&call{uid: 2, frames: []byte("small")})
+	if out := (writeSource{c}).Take(); len(out) != len(frames) || &out[0] != &frames[0] {
+		t.Errorf("got %d other bytes, want the request's own buffer", len(out))
+	}
+	if large.frames != nil || cap(c.out) > maxWrite {
+		t.Errorf("the call keeps %d bytes, and the connection %d", cap(large.frames), cap(c.out))
+	}
+	if out := (writeSource{c}).Take(); string(out) != "small" || c.outstanding != 2 {
+		t.Errorf("got %.20q and %d outstanding requests, want the small request and 2", out, c.outstanding)
+	}
+}
+
 // TestSmallFirst checks that with SmallFirst, writes alternate between small and large requests and keep the order
 // within each kind. Without SmallFirst, requests are sent in arrival order.
 func TestSmallFirst(t *testing.T) {
