@@ -10,6 +10,9 @@ import (
 const (
 	// logWriteTimeout is the longest time that a call to the logger waits for its line to be written.
 	logWriteTimeout = 100 * time.Millisecond
+	// flushTimeout is the longest time that an exiting process waits for its last lines. They say why it has stopped,
+	// so they must survive a busy machine or a slow reader. But a blocked output must not prevent the exit.
+	flushTimeout = 2 * time.Second
 	// maxBacklog is the maximum number of bytes of log lines to queue while the output is blocked.
 	maxBacklog = 1 << 20
 )
@@ -20,6 +23,7 @@ const (
 //  2. A logging goroutine waits until its line is written, so that a crash does not lose the line.
 //  3. It waits for at most logWriteTimeout. After one timeout, logging stops waiting until the queue drains.
 //  4. Lines that do not fit in maxBacklog bytes are dropped, and their number is logged later.
+//  5. Before the process exits, flush gives the queued lines more time.
 type backlog struct {
 	reportDropped func(lines uint64) // logs the number of dropped lines
 	// failedLines counts the log lines that could not be written since the last successful write. Only the run method
@@ -68,19 +72,22 @@ func (q *backlog) put(line logLine) {
 	stuck := q.stuck
 	q.mu.Unlock()
 	if !stuck {
-		q.wait()
+		q.wait(logWriteTimeout)
 	}
 }
 
-// wait blocks until the queue is empty or logWriteTimeout has passed. On timeout it marks the output as stuck.
-func (q *backlog) wait() {
+// flush blocks until the queue is empty or flushTimeout has passed.
+func (q *backlog) flush() { q.wait(flushTimeout) }
+
+// wait blocks until the queue is empty or timeout has passed. On timeout it marks the output as stuck.
+func (q *backlog) wait(timeout time.Duration) {
 	q.mu.Lock()
 	written := q.drained
 	q.mu.Unlock()
 	if written == nil {
 		return
 	}
-	late := time.NewTimer(logWriteTimeout)
+	late := time.NewTimer(timeout)
 	defer late.Stop()
 	select {
 	case <-written:

@@ -1,12 +1,14 @@
 package daemon
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -69,4 +71,49 @@ func TestStuckLog(t *testing.T) {
 			t.Error("a line was not written by the time the log call returned")
 		}
 	})
+}
+
+// TestLastLines checks that an exiting process waits for an output that is slow, but not for an output that stays
+// blocked.
+func TestLastLines(t *testing.T) {
+	logAndClose := func(out output) {
+		out.logger().Error("the cause")
+		out.logger().Error("the remedy")
+		out.Close()
+	}
+	logging := config.New("testd", "").Logging()
+	for name, exit := range map[string]func(w io.Writer){
+		"the error": func(w io.Writer) {
+			reportExit("testd", config.Hint(errors.New("the cause"), "the remedy"), w)
+		},
+		"standard error": func(w io.Writer) { logAndClose(newStream(w, logging)) },
+		"syslog":         func(w io.Writer) { logAndClose(newSyslogStream(&errorSyslog{w: w}, logging)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				slow := &blockingWriter{open: make(chan struct{})}
+				time.AfterFunc(time.Second, func() { close(slow.open) })
+				exit(slow)
+				if got := slow.String(); !strings.Contains(got, "the cause") || !strings.Contains(got, "the remedy") {
+					t.Errorf("at the exit, the slow output has %q", got)
+				}
+				<-slow.open // The queue's goroutine must end before the test does.
+
+				blocked := &blockingWriter{open: make(chan struct{})}
+				testutil.Returns(t, "the exit with a blocked output", func() { exit(blocked) })
+				close(blocked.open)
+			})
+		})
+	}
+}
+
+// An errorSyslog writes the messages of the severity "err" to w.
+type errorSyslog struct {
+	fakeSyslog
+	w io.Writer
+}
+
+func (s *errorSyslog) Err(message string) error {
+	_, err := io.WriteString(s.w, message)
+	return err
 }

@@ -36,7 +36,7 @@ func (o *Options) openLog(program string, stderr io.Writer, owner *account) (out
 			"keep them\n", program)
 		return stream{slog.New(slog.DiscardHandler), newBacklog(nil)}, nil
 	}
-	return syslogOutput{newSyslogger(w, o.logging), w}, nil
+	return newSyslogStream(w, o.logging), nil
 }
 
 // newBacklog returns a backlog that reports dropped lines to log. log must not write through the same backlog.
@@ -46,7 +46,7 @@ func newBacklog(log *slog.Logger) *backlog {
 	}}
 }
 
-// A stream is a log output that writes to an already open file, such as standard error.
+// A stream is a log output that stays open until the process exits: standard error, or the connection to syslog.
 type stream struct {
 	log     *slog.Logger
 	backlog *backlog
@@ -65,7 +65,7 @@ func newStream(w io.Writer, logging *config.Logging) stream {
 func (s stream) logger() *slog.Logger  { return s.log }
 func (s stream) reopen() error         { return nil }
 func (s stream) captureCrashes() error { return nil }
-func (s stream) Close() error          { s.backlog.wait(); return nil }
+func (s stream) Close() error          { s.backlog.flush(); return nil }
 
 // A logFile is a log output that writes to a file. SIGHUP reopens the file, to support log rotation.
 type logFile struct {
@@ -132,7 +132,7 @@ func (l *logFile) logger() *slog.Logger { return l.logging.Logger(l.backlog.to(l
 // Close waits briefly for queued lines and closes the file. If a write is still blocked, Close returns anyway so that
 // the process can exit, and the queued lines are lost.
 func (l *logFile) Close() error {
-	l.backlog.wait()
+	l.backlog.flush()
 	if !l.mu.TryLock() {
 		return nil
 	}
@@ -147,16 +147,6 @@ func (l *logFile) captureCrashes() error {
 	return debug.SetCrashOutput(l.f, debug.CrashOptions{})
 }
 
-type syslogOutput struct {
-	log *slog.Logger
-	w   *syslog.Writer
-}
-
-func (s syslogOutput) logger() *slog.Logger  { return s.log }
-func (s syslogOutput) reopen() error         { return nil }
-func (s syslogOutput) captureCrashes() error { return nil }
-func (s syslogOutput) Close() error          { return s.w.Close() }
-
 // levelHandlers is a slog.Handler that dispatches each record by level to one of four handlers: debug, info, warning
 // and error.
 type levelHandlers [4]slog.Handler
@@ -169,15 +159,15 @@ type syslogger interface {
 	Err(string) error
 }
 
-// newSyslogger returns a logger that writes each message to w with the matching syslog severity. It omits the
+// newSyslogStream returns a stream that writes each message to w with the matching syslog severity. It omits the
 // timestamp, which syslog adds.
-func newSyslogger(w syslogger, logging *config.Logging) *slog.Logger {
+func newSyslogStream(w syslogger, logging *config.Logging) stream {
 	var h levelHandlers
 	q := newBacklog(logging.Logger(syslogFunc(w.Warning)))
 	for i, say := range []syslogFunc{w.Debug, w.Info, w.Warning, w.Err} {
 		h[i] = logging.Logger(q.to(say)).Handler()
 	}
-	return slog.New(untimed{h})
+	return stream{slog.New(untimed{h}), q}
 }
 
 // An untimed is a slog.Handler that omits the timestamp of each record.

@@ -42,8 +42,15 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 	if status, ok := errors.AsType[exitStatus](err); ok {
 		return int(status)
 	}
-	// Print the error through a queue with a timeout, so that a blocked standard error cannot prevent the exit.
-	return config.Exit(program, err, new(backlog).to(withPriority(os.Stderr, syslog.LOG_ERR)))
+	return reportExit(program, err, os.Stderr)
+}
+
+// reportExit prints err to stderr, and returns the exit status. It prints through a queue with a timeout, so that a
+// blocked stderr cannot prevent the exit.
+func reportExit(program string, err error, stderr io.Writer) int {
+	var q backlog
+	defer q.flush()
+	return config.Exit(program, err, q.to(withPriority(stderr, syslog.LOG_ERR)))
 }
 
 // A Process represents the running daemon. A single goroutine must call its methods in this order: Listen,

@@ -138,7 +138,7 @@ func TestSyslogHasTheLevelsAndNoTime(t *testing.T) {
 	if _, err := set.Parse([]string{"-log-level", "debug"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	log := newSyslogger(&f, logging).With("node", "n1").WithGroup("g")
+	log := newSyslogStream(&f, logging).logger().With("node", "n1").WithGroup("g")
 	log.Debug("a", "k", 1)
 	log.Info("b")
 	log.Warn("c")
