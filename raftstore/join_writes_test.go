@@ -32,12 +32,13 @@ func (h *discardHook) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// openJoinPair opens two standalone nodes. The second node calls f when it is about to discard its state to join a
-// cluster.
-func openJoinPair(t *testing.T, f func()) (first, second *Store) {
+// openJoinPair opens two standalone nodes, and applies change to the settings of both. The second node calls f when it
+// is about to discard its state to join a cluster.
+func openJoinPair(t *testing.T, f func(), change ...func(*Config)) (first, second *Store) {
 	t.Helper()
 	log := slog.New(&discardHook{slog.DiscardHandler, f})
-	return openStandalone(t), openStandalone(t, func(cfg *Config) { cfg.Name, cfg.Logger = "n2", log })
+	asSecond := func(cfg *Config) { cfg.Name, cfg.Logger = "n2", log }
+	return openStandalone(t, change...), openStandalone(t, append(change, asSecond)...)
 }
 
 // TestLateWriteIsNotLostByJoin checks that a write that races with Join is either preserved or not acknowledged. The
@@ -72,14 +73,19 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	}
 }
 
-// TestFlushDoesNotFollowAJoin checks that a flush of all sessions or records, started while the node joins another
-// cluster, fails and deletes nothing in the new cluster.
+// TestFlushDoesNotFollowAJoin checks that a flush that starts while the node joins another cluster fails, and deletes
+// nothing in the new cluster. The nodes hold their level, so that FlushRecords must first ask the leader for the number
+// of databases.
 func TestFlushDoesNotFollowAJoin(t *testing.T) {
 	t.Parallel()
 	flushes := map[string]func(*Store, context.Context) error{
 		"sessions": func(s *Store, ctx context.Context) error { _, err := s.FlushSessions(ctx); return err },
 		"records":  func(s *Store, ctx context.Context) error { _, err := s.FlushRecords(ctx); return err },
 		"clear":    (*Store).Clear,
+		"database": func(s *Store, ctx context.Context) error {
+			_, err := s.Commit(ctx, []wire.Part{{Do: wire.DoEmpty}})
+			return err
+		},
 	}
 	for name, flush := range flushes {
 		testutil.RunBubble(t, name, func(t *testing.T) {
@@ -90,7 +96,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 			first, second := openJoinPair(t, func() {
 				go func() { flushed <- flush(second, ctx) }()
 				synctest.Wait() // wait until the flush has started
-			})
+			}, func(cfg *Config) { cfg.HoldLevel = true })
 			testutil.OK(t, first.Add(ctx, []byte("theirs"), []byte("data"), time.Hour))
 			_, err := first.Put(ctx, []byte("theirs"), wire.Record{Value: []byte("data")}, wire.Condition{})
 			testutil.OK(t, err)
