@@ -129,8 +129,8 @@ func (l *logFile) Write(b []byte) (int, error) {
 
 func (l *logFile) logger() *slog.Logger { return l.logging.Logger(l.backlog.to(l)) }
 
-// Close waits briefly for queued lines and closes the file. If a write is still blocked, Close returns anyway so that
-// the process can exit, and the queued lines are lost.
+// Close waits up to flushTimeout for queued lines, and closes the file. If a write is still blocked, Close returns
+// anyway so that the process can exit, and the queued lines are lost.
 func (l *logFile) Close() error {
 	l.backlog.flush()
 	if !l.mu.TryLock() {
