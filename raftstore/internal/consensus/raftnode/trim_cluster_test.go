@@ -22,6 +22,8 @@ func TestFollowerUsesKeptLog(t *testing.T) {
 		testutil.OK(t, err)
 		c.Agree()
 		away.Stop()
+		// A follower with a slow disk may have needed a snapshot during AddBulk, while the state file was still small.
+		received := rafttest.ReceivedIndex(t, away.Config.Dir)
 		for range 32 {
 			_, err := leader.Put(t.Context(), []byte("key"), wire.Record{Value: make([]byte, 32<<10)}, wire.Condition{})
 			testutil.OK(t, err)
@@ -29,7 +31,7 @@ func TestFollowerUsesKeptLog(t *testing.T) {
 		}
 		away.Start()
 		rafttest.WaitForCatchUp(t, away, leader)
-		if rafttest.ReceivedIndex(t, away.Config.Dir) != 0 {
+		if rafttest.ReceivedIndex(t, away.Config.Dir) > received {
 			t.Error("the follower was sent a snapshot")
 		}
 	})
