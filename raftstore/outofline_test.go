@@ -103,7 +103,7 @@ func TestLevelRisesDuringASnapshot(t *testing.T) {
 
 // TestResealingChangesTheLayout encrypts records that were stored in the older layout, and then replaces the key ring.
 func TestResealingChangesTheLayout(t *testing.T) {
-	testutil.LargeButRaced(t)
+	testutil.Large(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		// Let the recorded sessions expire, because only records are encrypted again.
 		time.Sleep(time.Until(recorded.Time.Add(wire.MaxTimeout + time.Hour)))

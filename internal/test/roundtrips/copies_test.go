@@ -70,9 +70,7 @@ func TestCopyIsNoWitness(t *testing.T) {
 
 // TestReplacedNodeIsNoWitness lets a copy take the place of a follower. Both have the same server ID and term.
 func TestReplacedNodeIsNoWitness(t *testing.T) {
-	if testutil.Raced() {
-		t.Skip("hashicorp/raft has a data race when a member's address changes")
-	}
+	testcluster.ChangesAddresses(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, options{})
 		original := s.followers[0]

@@ -125,7 +125,11 @@ func FreeAddress(t testing.TB) string {
 // Start opens the node's store, and fails the test on an error.
 func (n *Node) Start() {
 	n.c.t.Helper()
-	s, err := raftstore.Open(n.Config)
+	cfg := n.Config
+	if testutil.Raced() {
+		cfg.Logger = forbidAddressChanges(n.c.t, cfg.Logger)
+	}
+	s, err := raftstore.Open(cfg)
 	if err != nil {
 		n.c.t.Fatalf("start %s: %v", n.Config.Name, err)
 	}

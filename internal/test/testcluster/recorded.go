@@ -8,8 +8,10 @@ import (
 )
 
 // AddRecorded adds the nodes n1, n2 and n3 of a recorded cluster that was unpacked in dir; see package recorded. The
-// nodes get new addresses, and change then modifies their configurations. AddRecorded does not start them.
+// nodes get new addresses, and change then modifies their configurations. AddRecorded does not start them. It calls
+// [ChangesAddresses].
 func (c *Cluster) AddRecorded(dir string, change func(*raftstore.Config)) {
+	ChangesAddresses(c.t)
 	var members []raftstore.Node
 	for _, name := range []string{"n1", "n2", "n3"} {
 		members = append(members, raftstore.Node{Name: name, Address: FreeAddress(c.t)})

@@ -13,6 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/recorded"
 	"github.com/distcache/distcache/internal/test/releases"
+	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
@@ -119,6 +120,7 @@ func TestDataDirectories(t *testing.T) {
 // TestClusters checks that the current code can start a three-node cluster from files that an earlier release wrote.
 // The nodes get new addresses. Every node must serve all the data, even the node that had missed the last writes.
 func TestClusters(t *testing.T) {
+	testcluster.ChangesAddresses(t)
 	t.Parallel()
 	running := make(chan struct{}, 2) // On a busy machine, the clusters of all releases would starve each other.
 	forEachArchive(t, "three-", func(t *testing.T, archive string) {

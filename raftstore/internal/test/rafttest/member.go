@@ -102,12 +102,9 @@ func WaitForMember(t *testing.T, by *testcluster.Node, name, as string, is func(
 }
 
 // WithoutRaceDetector runs a test that changes a member's address, in a synctest bubble (with a fake clock). Under the
-// race detector it skips the test, because hashicorp/raft has a harmless data race on address changes (see package
-// raftnode).
+// race detector it skips the test; see [testcluster.ChangesAddresses].
 func WithoutRaceDetector(t *testing.T, test func(*testing.T)) {
-	if testutil.Raced() {
-		t.Skip("hashicorp/raft has a data race when a member's address changes")
-	}
+	testcluster.ChangesAddresses(t)
 	testutil.Bubble(t, test)
 }
 
