@@ -204,7 +204,10 @@ func (s *site) send(commands string) string {
 	var replies strings.Builder
 	for {
 		line, err := s.replies.ReadString('\n')
-		testutil.OK(s.t, err)
+		if err != nil {
+			received := replies.String()
+			s.t.Fatalf("the ping got no pong: %v; the replies end with %q", err, received[max(0, len(received)-100):])
+		}
 		if line == s.protocol.pong {
 			return replies.String()
 		}
