@@ -45,12 +45,16 @@ func (s *Store) start() error {
 		return &ConfigError{Setting: "Peer", Problem: fmt.Sprintf("this node is a member of a cluster, with %s: it "+
 			"needs a peer address (HOST:PORT) so that they can reach it", n.member.Names())}
 	}
-	n.Go(func() { s.watchReadiness(n) })
 	another, err := n.member.Start(append(s.watchTopology(n), s.sealing.Run(r), n.pace)...)
 	if another {
 		return s.restart(n, func() error { return s.newIncarnation(id.Join) })
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	// An earlier check could find a new standalone node without a cluster, and cache that after its election.
+	n.Go(func() { s.watchReadiness(n) })
+	return nil
 }
 
 // clusterOptions returns the options of the cluster.Member that manages the membership of r.
