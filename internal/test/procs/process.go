@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/distcache/distcache/internal/test/realclock"
 )
 
 const (
@@ -106,6 +108,8 @@ func (p *Process) Kill() {
 
 // KillOnCleanup kills the process when the test ends. If the test failed, it logs the output of the process.
 func (p *Process) KillOnCleanup(t testing.TB) {
+	t.Helper()
+	realclock.Check(t)
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {

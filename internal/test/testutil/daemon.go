@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -27,6 +28,7 @@ type Daemon struct {
 // stopped when the test ends.
 func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer) error) *Daemon {
 	t.Helper()
+	realclock.Check(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Daemon{Cancel: cancel, Ended: make(chan error, 1), Logged: map[string][]string{}}
 	r, w := io.Pipe()
@@ -86,6 +88,7 @@ func Exchange(nc net.Conn, op wire.Op, payload []byte) ([]byte, error) {
 // the body.
 func Page(t testing.TB, network, at, path string) (int, string) {
 	t.Helper()
+	realclock.Check(t)
 	c := http.Client{Timeout: Timeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -4,9 +4,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
 	"testing"
+
+	"github.com/distcache/distcache/internal/test/realclock"
 )
 
 // Large skips the test under -short, which "make test" and "make race" use. Call it in tests that need more than about
@@ -27,10 +27,7 @@ func LargeButRaced(t testing.TB) {
 }
 
 // Raced reports whether the test was built with the race detector.
-func Raced() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-}
+func Raced() bool { return realclock.Raced() }
 
 // InCI reports whether the tests run in continuous integration, which sets the environment variable CI.
 func InCI() bool {

@@ -1,6 +1,6 @@
 // Package testutil has helpers that the tests of several packages share: polling for a condition, golden files,
 // listeners and servers that close when the test ends, in-process daemons, and faulty disks. From this module it
-// imports only wire, memnet and seccomp, so that the tests of any package can use it.
+// imports only wire, memnet, realclock and seccomp, so that the tests of any package can use it.
 package testutil
 
 import (
@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/test/memnet"
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -39,6 +40,7 @@ func Times(short, long int) int {
 // Until polls f until it returns nil. After [Timeout] it fails the test with the last error from f.
 func Until(t testing.TB, f func() error) {
 	t.Helper()
+	realclock.Check(t)
 	for began := time.Now(); ; {
 		err := f()
 		if err == nil {
@@ -69,6 +71,7 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 // failure message.
 func Returns(t testing.TB, what string, f func()) {
 	t.Helper()
+	realclock.Check(t)
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)

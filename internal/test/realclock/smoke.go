@@ -1,0 +1,5 @@
+package realclock
+
+// smokeTests lists, by package, the quick tests that may wait on the real clock. They show that the programs work with
+// real sockets, signals and processes. Each must pass although "make stress" pauses it for seconds at any moment.
+var smokeTests = map[string][]string{}
