@@ -18,7 +18,7 @@ import (
 //     the loss of a ring is therefore not affected.
 //  2. A lost TLS session costs only a handshake, so a node that has a key file and no records may store data.
 //  3. Deletions, flushes and restores are never refused, because they are the way out after the loss of a key.
-//  4. The refusal of plaintext outlasts the encrypted items; see keyless.go.
+//  4. The refusal of plaintext outlasts the encrypted items; see awaitkey.go.
 
 // lacksDataKey reports whether a node with the items in m must refuse to store data.
 func (s *Sealer) lacksDataKey(m *state.Machine) bool {

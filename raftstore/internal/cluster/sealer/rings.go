@@ -175,8 +175,8 @@ type memberKeys struct {
 	seals     bool // seals is set if any member, including this node, already encrypts new data.
 	responded []member
 
-	keyless bool // keyless is set if a member has recently reported that it has no key.
-	// awaitKey is set if another member refuses plaintext, and ended if one has ended encryption; see keyless.go.
+	oneLacksKey bool // oneLacksKey is set if a member has recently reported that it has no key.
+	// awaitKey is set if another member refuses plaintext, and ended if one has ended encryption; see awaitkey.go.
 	awaitKey, ended bool
 }
 
@@ -250,7 +250,7 @@ func (v *memberKeys) majority() bool {
 // Among this node's rings, given in the parameter own, it picks the ring that the most members have. A tie goes to the
 // newest ring. The parameter early lists rings that are not valid yet, which are picked only as a last resort.
 func (v *memberKeys) choose(own, early ringSet) (ring string) {
-	if !v.seals && v.keyless {
+	if !v.seals && v.oneLacksKey {
 		return ""
 	}
 	most := -1

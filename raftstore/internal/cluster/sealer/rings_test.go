@@ -11,7 +11,7 @@ func TestChooseRing(t *testing.T) {
 		v.voters, v.votes = 3, true
 		for _, r := range rings {
 			v.responded = append(v.responded, member{name: "n", voter: true, rings: parseRings(r)})
-			v.keyless = v.keyless || r == ""
+			v.oneLacksKey = v.oneLacksKey || r == ""
 		}
 		return v
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// TestKeylessMemberMissesProbe checks that a member without a key still counts as keyless after it misses a probe.
+// TestMemberWithoutKeyMissesProbe checks that a member without a key still counts as such after it misses a probe.
 // Otherwise the other members would enable encryption, which is irreversible.
-func TestKeylessMemberMissesProbe(t *testing.T) {
+func TestMemberWithoutKeyMissesProbe(t *testing.T) {
 	answers := func(rings string, err error) probe.Results {
 		n2 := probe.Result{Member: raftnode.Member{ID: "n2/00000001", Voter: true}, Err: err}
 		if err == nil {
@@ -34,14 +34,14 @@ func TestKeylessMemberMissesProbe(t *testing.T) {
 		{answers("", errors.New("lost")), 0, false},
 		{answers("", nil), time.Second, true},
 		{answers("", errors.New("lost")), time.Second, true},
-		{answers("", errors.New("lost")), keylessTimeout, false},
+		{answers("", errors.New("lost")), noKeyTimeout, false},
 		{answers("", nil), time.Second, true},
 		{answers("a:1", nil), time.Second, false},
 		{answers("", errors.New("lost")), time.Second, false},
 	} {
 		now = now.Add(look.after)
-		if v := w.collectKeys("n1/00000001", look.all, now); v.keyless != look.want {
-			t.Errorf("at %v: a member without a key: %v, want %v", now, v.keyless, look.want)
+		if v := w.collectKeys("n1/00000001", look.all, now); v.oneLacksKey != look.want {
+			t.Errorf("at %v: a member without a key: %v, want %v", now, v.oneLacksKey, look.want)
 		}
 	}
 }

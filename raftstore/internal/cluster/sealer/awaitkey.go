@@ -91,8 +91,8 @@ func (w *watcher) updateKeyState(others *memberKeys) error {
 	return w.setKeyState(state)
 }
 
-// EndIfKeyless applies rule 4. Call it after the operator has flushed all records.
-func (s *Sealer) EndIfKeyless(ctx context.Context) error {
+// EndIfNoKeyFile applies rule 4. Call it after the operator has flushed all records.
+func (s *Sealer) EndIfNoKeyFile(ctx context.Context) error {
 	s.keyStateMu.Lock()
 	defer s.keyStateMu.Unlock()
 	if s.HasKey() || !s.awaitsKey() {

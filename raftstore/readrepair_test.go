@@ -109,7 +109,8 @@ func TestKeyErasedEarlyDeletesNothing(t *testing.T) {
 	})
 }
 
-// TestReadRepairKeepsANewerWrite stores a login again after a read has found it keyless, before the read deletes it.
+// TestReadRepairKeepsANewerWrite stores a login again after a read has found that it outlived its key, and before
+// the read deletes it.
 func TestReadRepairKeepsANewerWrite(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
@@ -118,11 +119,11 @@ func TestReadRepairKeepsANewerWrite(t *testing.T) {
 		found, _, err := s.read(t.Context(), replica.Query{In: name.In, ID: name.ID, Data: true})
 		testutil.OK(t, err)
 		ahead.Store(int64(3 * time.Hour))
-		testutil.Eventually(t, "the record has outlived its key", func() bool { return s.isKeyless(&found) })
+		testutil.Eventually(t, "the record has outlived its key", func() bool { return s.hasOutlivedKey(&found) })
 
 		_, err = s.Put(t.Context(), name.ID, wire.Record{Value: []byte("new")}, wire.Condition{})
 		testutil.OK(t, err)
-		s.deleteKeyless(t.Context(), []state.Name{name}, []state.Data{found})
+		s.deleteOutlived(t.Context(), []state.Name{name}, []state.Data{found})
 		if _, err := s.Load(t.Context(), name.ID, true); err != nil {
 			t.Errorf("reading the new login: %v", err)
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A record is keyless if it has outlived its encryption key. Versions up to 0.9.0 store such records when they restore
-// a backup after a clock jump. A keyless record reads as missing, but the state machine still has it, so every attempt
-// to create it again would end in a conflict. Therefore the read deletes it (read repair). The invariants are:
+// A record can outlive its encryption key. Versions up to 0.9.0 store such records when they restore a backup after a
+// clock jump. Such a record reads as missing, but the state machine still has it, so every attempt to create it again
+// would end in a conflict. Therefore the read deletes it (read repair). The invariants are:
 //
 //  1. A record is deleted only if the log time has passed the end of its key, so that all nodes erase that key. It is
 //     not enough that this node's key file lacks the key.
@@ -23,8 +23,8 @@ import (
 // readRepairTimeout limits how long one read waits for its deletions.
 const readRepairTimeout = 500 * time.Millisecond
 
-// isKeyless reports whether the item d, which was read with its value, has outlived its encryption key.
-func (s *Store) isKeyless(d *state.Data) bool {
+// hasOutlivedKey reports whether the item d, which was read with its value, has outlived its encryption key.
+func (s *Store) hasOutlivedKey(d *state.Data) bool {
 	end, expires := seal.KeyEnd(d.Bytes)
 	if !d.Sealed || !expires || d.Expiry < end {
 		return false
@@ -33,14 +33,15 @@ func (s *Store) isKeyless(d *state.Data) bool {
 	return end <= now
 }
 
-// deleteKeyless deletes the keyless records among found, which is the result of reading names with readCtx.
-func (s *Store) deleteKeyless(readCtx context.Context, names []state.Name, found []state.Data) {
+// deleteOutlived deletes the records among found that have outlived their encryption keys. found is the result of
+// reading names with readCtx.
+func (s *Store) deleteOutlived(readCtx context.Context, names []state.Name, found []state.Data) {
 	// The deletions are the node's own writes, so they must not inherit the client's identity or rights from readCtx.
 	ctx, cancel := context.WithTimeout(s.node.Load().Context, readRepairTimeout)
 	defer cancel()
 	defer context.AfterFunc(readCtx, cancel)()
 	for i, name := range names {
-		if ctx.Err() == nil && s.isKeyless(&found[i]) {
+		if ctx.Err() == nil && s.hasOutlivedKey(&found[i]) {
 			unchanged := wire.Condition{If: wire.IfVersion, Version: found[i].Version}
 			_, _ = s.Commit(ctx, []wire.Part{{Do: wire.DoErase, DB: name.In.DB(), Key: name.ID, If: unchanged}})
 		}
