@@ -3,6 +3,7 @@
 // A [Policy] holds the cluster's rules, and is stored in the internal record internalkey.Access. A node's [Guard] keeps
 // a recent copy of the policy. Each connection has a [Client], which turns the name in its certificate into [Rights].
 // A Redis client may prove its name with a password instead (password.go).
+// The Guard's [Accounts] record who is connected and what they have used, and decide nothing.
 // All decisions are methods of Rights (rights.go). The servers ask for them where a client's request enters the node:
 // package wire/server for distcache's own protocol, and packages keyspace and hub for Redis and memcached.
 //

@@ -23,8 +23,8 @@ func (c *Client) SameIdentity(other *Client) bool {
 // given name and role.
 func (g *Guard) Relayed(name, role string) *Client {
 	id := identity{name, tlsconf.Role(role)}
-	g.accountsMu.Lock()
-	defer g.accountsMu.Unlock()
+	g.Accounts.mu.Lock()
+	defer g.Accounts.mu.Unlock()
 	a := g.accountOf(id.unmarked())
 	a.left = time.Now()
 	relayed := &a.relayed

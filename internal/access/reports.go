@@ -23,8 +23,8 @@ const (
 
 // A Reporter is the extension of a proxy; see package extension.
 type Reporter interface {
-	// ReportClientsOf makes the proxy send the results of g.TakeReport to its nodes. It replaces any earlier Guard.
-	ReportClientsOf(g *Guard)
+	// ReportClientsOf makes the proxy send the results of t.TakeReport to its nodes. It replaces any earlier table.
+	ReportClientsOf(t *Accounts)
 	// NoteRefusal is the Guard's Config.OnRefusal.
 	NoteRefusal(name string)
 }
@@ -38,10 +38,10 @@ type reported struct {
 // TakeReport returns the names whose figures have changed, as far as their JSON fits in maxBytes. Their Requests and
 // Refusals are the increments since the previous call. isFirst says that the report is for another connection than the
 // previous one, whose node does not know the numbers of connections yet.
-func (g *Guard) TakeReport(isFirst bool, maxBytes int) (list []Usage) {
-	g.accountsMu.Lock()
-	defer g.accountsMu.Unlock()
-	for id, a := range g.accounts { // The order is random, so no name is always left out.
+func (t *Accounts) TakeReport(isFirst bool, maxBytes int) (list []Usage) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, a := range t.accounts { // The order is random, so no name is always left out.
 		if isFirst {
 			a.reported.connections = 0
 		}
@@ -64,13 +64,13 @@ func (g *Guard) TakeReport(isFirst bool, maxBytes int) (list []Usage) {
 	return list
 }
 
-// proxied holds what a node keeps of the reports on one connection. Guard.accountsMu guards it.
+// proxied holds what a node keeps of the reports on one connection. Accounts.mu guards it.
 type proxied struct {
 	accounts map[*account]struct{}  // the accounts whose viaProxies has this connection
 	flushes  map[int]announcedFlush // by database
 }
 
-// reports returns c.proxied, and creates it if necessary. The caller holds accountsMu.
+// reports returns c.proxied, and creates it if necessary. The caller holds Accounts.mu.
 func (c *Client) reports() *proxied {
 	if c.proxied == nil {
 		c.proxied = &proxied{accounts: make(map[*account]struct{}), flushes: make(map[int]announcedFlush)}
@@ -93,7 +93,7 @@ func (p *Policy) hasAnyPassword(name string) bool {
 }
 
 // ReceiveReport adds to the accounts what c, a proxy, has reported: the requests of its clients without a name, and
-// list, a result of [Guard.TakeReport]. It does not block, and does nothing if c is nil.
+// list, a result of [Accounts.TakeReport]. It does not block, and does nothing if c is nil.
 func (c *Client) ReceiveReport(unnamedRequests uint64, list []Usage) {
 	if c == nil {
 		return
@@ -121,7 +121,7 @@ func (c *Client) ReceiveReport(unnamedRequests uint64, list []Usage) {
 	}
 }
 
-// isReportable reports whether u could be a result of [Guard.TakeReport].
+// isReportable reports whether u could be a result of [Accounts.TakeReport].
 func (u *Usage) isReportable() bool {
 	hasValidCounts := u.Connections >= 0 && max(uint64(u.Connections), u.Requests, u.Refusals) <= maxReportedCount
 	hasValidText := len(u.LastRefusal) <= maxLacksBytes && keymask.IsPrintable(u.LastRefusal)
@@ -149,7 +149,7 @@ func (c *Client) setConnections(name string, n int) (a *account) {
 }
 
 // dropConnections forgets the connections that the proxy c has reported for a, which may be nil. The caller holds
-// accountsMu.
+// Accounts.mu.
 func (c *Client) dropConnections(a *account) {
 	if a != nil && a.viaProxies[c] > 0 {
 		delete(a.viaProxies, c)
@@ -161,7 +161,7 @@ func (c *Client) dropConnections(a *account) {
 // WithdrawReport forgets the connections that c, a proxy, has reported. It does nothing if c is nil.
 func (c *Client) WithdrawReport() { c.update(c.withdrawConnections) }
 
-// withdrawConnections is WithdrawReport for a caller that holds accountsMu.
+// withdrawConnections is WithdrawReport for a caller that holds Accounts.mu.
 func (c *Client) withdrawConnections() {
 	if c.proxied == nil {
 		return

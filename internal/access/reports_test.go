@@ -23,7 +23,7 @@ func newIdleGuard(t *testing.T) *Guard {
 // openClient enters a connection of the given name and role into the table of g.
 func openClient(g *Guard, name string, role tlsconf.Role) *Client {
 	c := &Client{guard: g, identity: identity{name, role}}
-	g.open(c)
+	g.open(c, g.latest())
 	return c
 }
 
@@ -105,7 +105,7 @@ func TestTotalsHaveABoundedNumberOfLabels(t *testing.T) {
 			c.Close()
 		}
 		time.Sleep(keepAccount)
-		g.sweep()
+		g.enforceBlocks()
 		check("after the machines have left")
 
 		openClient(g, "blog", PasswordRole).CountRequests(1)
