@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/base/system"
 )
 
 // A unixListener is the listener that [Address.Listen] returns for a unix socket.
@@ -36,12 +38,11 @@ func (l *unixListener) Close() error {
 
 // bindUnix creates a Unix socket at path and listens on it. It fails if the file exists.
 func bindUnix(ctx context.Context, path string) (net.Listener, error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "unix", path)
-	if err != nil {
-		return nil, err
+	l, err := system.Current().Listen(ctx, "unix", path)
+	ul, ok := l.(*net.UnixListener)
+	if !ok {
+		return l, err
 	}
-	ul := l.(*net.UnixListener)
 	ul.SetUnlinkOnClose(false)
 	made, _ := os.Lstat(path)
 	return &unixListener{UnixListener: ul, path: path, fileInfo: made}, nil
@@ -61,8 +62,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	case info.Mode().Type() != os.ModeSocket:
 		return nil, fmt.Errorf("%w: %s exists and is not a socket", err, path)
 	}
-	var d net.Dialer
-	nc, dialErr := d.DialContext(ctx, "unix", path)
+	nc, dialErr := system.Current().Dial(ctx, "unix", path)
 	if dialErr == nil {
 		nc.Close()
 		return nil, fmt.Errorf("%w: another process listens there", err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/base/hostcache"
+	"github.com/distcache/distcache/internal/base/system"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 )
@@ -32,7 +33,7 @@ func (o *options) warnUncoveredHosts(ctx context.Context, log *slog.Logger) {
 func (o *options) warnUncoveredHostsOf(ctx context.Context, interfaces func() ([]net.Addr, error), log *slog.Logger) {
 	lookups, cancel := context.WithTimeout(ctx, certLookupTimeout)
 	defer cancel()
-	resolver := cmp.Or[hostcache.Resolver](o.resolver, net.DefaultResolver)
+	resolver := cmp.Or[hostcache.Resolver](o.resolver, system.Current())
 	warned := map[string]bool{}
 	warn := func(flag string, at wire.Address, host string, err error) {
 		if err != nil && !warned[host] && ctx.Err() == nil {

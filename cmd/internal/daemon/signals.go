@@ -6,6 +6,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/system"
 )
 
 // reopenTimeout is how long shutdown waits for a log file reopen that is blocked, for example on a hung disk.
@@ -21,7 +23,7 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 	stopped, stop := context.WithCancel(ctx)
 	reopens := p.detached || o.logFile != ""
 	ch := make(chan os.Signal, 8)
-	signal.Notify(ch, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGPIPE, syscall.SIGHUP)
+	stopNotifying := system.Current().Notify(ch, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGPIPE, syscall.SIGHUP)
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -61,7 +63,7 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 		}
 	}()
 	return stopped, func() {
-		signal.Stop(ch)
+		stopNotifying()
 		close(quit)
 		select {
 		case <-ended:

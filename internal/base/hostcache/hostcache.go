@@ -22,6 +22,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/system"
 )
 
 const (
@@ -94,10 +96,10 @@ type lookup struct {
 	err   error
 }
 
-// New returns an empty Cache. If resolver is nil, net.DefaultResolver is used. If log is nil, nothing is logged.
+// New returns an empty Cache. If resolver is nil, the system's is used. If log is nil, nothing is logged.
 func New(resolver Resolver, log *slog.Logger) *Cache {
 	if resolver == nil {
-		resolver = net.DefaultResolver
+		resolver = system.Current()
 	}
 	c := &Cache{resolver: resolver, log: cmp.Or(log, slog.New(slog.DiscardHandler)), created: time.Now(),
 		entries: make(map[name]*entry)}

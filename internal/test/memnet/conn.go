@@ -102,12 +102,12 @@ func (s *stream) update(change func()) {
 	s.changed.Broadcast()
 }
 
-// wait blocks until the stream changes or the deadline passes. The caller holds s.mu.
-func (s *stream) wait(deadline time.Time) {
+// wait blocks until c is signaled or the deadline passes. The caller holds c.L.
+func wait(c *sync.Cond, deadline time.Time) {
 	if !deadline.IsZero() {
-		defer time.AfterFunc(time.Until(deadline), func() { wake(&s.changed) }).Stop()
+		defer time.AfterFunc(time.Until(deadline), func() { wake(c) }).Stop()
 	}
-	s.changed.Wait()
+	c.Wait()
 }
 
 func expired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
@@ -127,7 +127,7 @@ func (s *stream) read(p []byte) (int, error) {
 		case s.writerClosed:
 			return 0, io.EOF
 		}
-		s.wait(s.readDeadline)
+		wait(&s.changed, s.readDeadline)
 	}
 }
 
@@ -159,6 +159,6 @@ func (s *stream) write(p []byte) (n int, err error) {
 		if n == len(p) {
 			return n, nil
 		}
-		s.wait(s.writeDeadline)
+		wait(&s.changed, s.writeDeadline)
 	}
 }

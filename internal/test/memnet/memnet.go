@@ -1,19 +1,23 @@
-// Package memnet is an in-memory TCP network for tests.
+// Package memnet is an in-memory network of TCP and Unix sockets for tests.
 //
 // Every call that waits is durably blocked in the sense of testing/synctest, so servers and clients that use a Network
 // can run in a bubble, on its fake clock. Connections behave like loopback TCP: they have a bounded buffer, deadlines
 // and half-close, and they fail with the same errors. A Network has its own ports, so tests may use fixed addresses.
 //
-// An address is HOST:PORT, where HOST is an IP address, "localhost", or empty.
+// An address is HOST:PORT, where HOST is an IP address, "localhost", or empty. To Dial, an address that contains a
+// slash is the path of a Unix socket.
 package memnet
 
 import (
 	"context"
 	"net"
 	"net/netip"
+	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 const (
@@ -31,7 +35,8 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
-	picked    int // the number of ephemeral ports picked so far
+	sockets   map[string]*listener // the Unix sockets, by path
+	picked    int                  // the number of ephemeral ports picked so far
 }
 
 // Listen listens on address. Port 0 picks an unused port. Listen fails with EADDRINUSE if the address is taken.
@@ -48,8 +53,8 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	if n.find(addr) != nil {
 		return nil, opError("listen", net.TCPAddrFromAddrPort(addr), syscall.EADDRINUSE)
 	}
-	l := &listener{network: n, addr: addr}
-	l.changed.L = &n.mu
+	l := n.newListener(net.TCPAddrFromAddrPort(addr))
+	l.release = func() { delete(n.listeners, addr) }
 	if n.listeners == nil {
 		n.listeners = make(map[netip.AddrPort]*listener)
 	}
@@ -60,14 +65,12 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 // Dial connects to address. Like TCP, it does not wait for the listener to call Accept. It fails with ECONNREFUSED if
 // nothing listens on the address.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
-	addr, err := parse(address)
-	if err != nil {
-		return nil, opError("dial", nil, err)
-	}
-	remote := net.TCPAddrFromAddrPort(addr)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	l := n.find(addr)
+	l, local, remote, err := n.route(address)
+	if err != nil {
+		return nil, opError("dial", remote, err)
+	}
 	if l != nil && len(l.queue) >= backlog {
 		defer context.AfterFunc(ctx, func() { wake(&l.changed) })()
 		for !l.closed && len(l.queue) >= backlog && ctx.Err() == nil {
@@ -78,9 +81,9 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return nil, opError("dial", remote, err)
 	}
 	if l == nil || l.closed {
-		return nil, opError("dial", remote, syscall.ECONNREFUSED)
+		return nil, opError("dial", remote, os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
-	client, server := newConns(net.TCPAddrFromAddrPort(n.ephemeral(loopback)), remote)
+	client, server := newConns(local, remote)
 	l.queue = append(l.queue, server)
 	l.changed.Broadcast()
 	return client, nil
@@ -89,6 +92,20 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 // DialContext is Dial with the signature of [net.Dialer.DialContext]. It ignores the name of the network.
 func (n *Network) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	return n.Dial(ctx, address)
+}
+
+// route returns the listener that receives connections to address, or nil, and the addresses of both ends of such a
+// connection. The caller holds n.mu.
+func (n *Network) route(address string) (l *listener, local, remote net.Addr, err error) {
+	if strings.Contains(address, "/") {
+		l, err = n.findUnix(address)
+		return l, &net.UnixAddr{Net: "unix", Name: "@"}, &net.UnixAddr{Net: "unix", Name: address}, err
+	}
+	addr, err := parse(address)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	return n.find(addr), net.TCPAddrFromAddrPort(n.ephemeral(loopback)), net.TCPAddrFromAddrPort(addr), nil
 }
 
 // find returns the listener that receives connections to addr, or nil. The caller holds n.mu.
@@ -137,7 +154,11 @@ func parse(address string) (netip.AddrPort, error) {
 }
 
 func opError(op string, addr net.Addr, err error) error {
-	return &net.OpError{Op: op, Net: "tcp", Addr: addr, Err: err}
+	network := "tcp"
+	if addr != nil {
+		network = addr.Network()
+	}
+	return &net.OpError{Op: op, Net: network, Addr: addr, Err: err}
 }
 
 // wake wakes every goroutine that waits on c. It takes the lock so that a goroutine about to wait is not missed.
@@ -149,28 +170,48 @@ func wake(c *sync.Cond) {
 
 // A listener queues the server ends of new connections. Its fields are guarded by network.mu.
 type listener struct {
-	network *Network
-	addr    netip.AddrPort
-	changed sync.Cond
-	queue   []*conn
-	closed  bool
+	network  *Network
+	addr     net.Addr
+	release  func() // frees the address
+	changed  sync.Cond
+	queue    []*conn
+	closed   bool
+	deadline time.Time
 }
 
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
+func (n *Network) newListener(addr net.Addr) *listener {
+	l := &listener{network: n, addr: addr}
+	l.changed.L = &n.mu
+	return l
+}
+
+func (l *listener) Addr() net.Addr { return l.addr }
 
 func (l *listener) Accept() (net.Conn, error) {
 	l.network.mu.Lock()
 	defer l.network.mu.Unlock()
-	for !l.closed && len(l.queue) == 0 {
-		l.changed.Wait()
+	for !l.closed && len(l.queue) == 0 && !expired(l.deadline) {
+		wait(&l.changed, l.deadline)
 	}
 	if l.closed {
 		return nil, opError("accept", l.Addr(), net.ErrClosed)
+	}
+	if expired(l.deadline) {
+		return nil, opError("accept", l.Addr(), os.ErrDeadlineExceeded)
 	}
 	c := l.queue[0]
 	l.queue = l.queue[1:]
 	l.changed.Broadcast()
 	return c, nil
+}
+
+// SetDeadline limits Accept, like [net.TCPListener.SetDeadline].
+func (l *listener) SetDeadline(t time.Time) error {
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	l.deadline = t
+	l.changed.Broadcast()
+	return nil
 }
 
 // Close frees the address and closes the connections that were not accepted.
@@ -181,7 +222,7 @@ func (l *listener) Close() error {
 		return opError("close", l.Addr(), net.ErrClosed)
 	}
 	l.closed = true
-	delete(l.network.listeners, l.addr)
+	l.release()
 	for _, c := range l.queue {
 		c.Close()
 	}

@@ -123,3 +123,39 @@ func TestClose(t *testing.T) {
 		wantErr(t, err, syscall.EPIPE)
 	})
 }
+
+func TestAcceptDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var n Network
+		l, _ := n.Listen(":7001")
+		time.AfterFunc(time.Second, func() { l.(*listener).SetDeadline(time.Now().Add(time.Second)) })
+		_, err := l.Accept()
+		wantErr(t, err, os.ErrDeadlineExceeded)
+	})
+}
+
+func TestUnixSockets(t *testing.T) {
+	var n Network
+	t.Chdir(t.TempDir())
+	const path = "./s"
+	_, err := n.Dial(t.Context(), path)
+	wantErr(t, err, syscall.ENOENT)
+	first, err := n.ListenUnix(path)
+	wantErr(t, err, nil)
+	_, err = n.ListenUnix(path)
+	wantErr(t, err, syscall.EADDRINUSE)
+	_, err = new(Network).Dial(t.Context(), path)
+	wantErr(t, err, syscall.ECONNREFUSED)
+
+	wantErr(t, os.Remove(path), nil)
+	second, err := n.ListenUnix(path)
+	wantErr(t, err, nil)
+	first.Close()
+	nc, err := n.Dial(t.Context(), path)
+	if err != nil || nc.RemoteAddr().Network() != "unix" {
+		t.Fatalf("after the replaced listener was closed: got %v, %v", nc, err)
+	}
+	second.Close()
+	_, err = os.Stat(path)
+	wantErr(t, err, os.ErrNotExist)
+}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/system"
 	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/wire"
 )
@@ -92,7 +93,7 @@ func Page(t testing.TB, network, at, path string) (int, string) {
 	c := http.Client{Timeout: Timeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, at)
+			return system.Current().Dial(ctx, network, at)
 		},
 	}}
 	resp, err := c.Get("http://localhost" + path)

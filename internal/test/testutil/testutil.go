@@ -1,6 +1,6 @@
 // Package testutil has helpers that the tests of several packages share: polling for a condition, golden files,
 // listeners and servers that close when the test ends, in-process daemons, and faulty disks. From this module it
-// imports only wire, memnet, realclock and seccomp, so that the tests of any package can use it.
+// imports only wire, system, memnet, realclock and seccomp, so that the tests of any package can use it.
 package testutil
 
 import (
@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/test/memnet"
+	"github.com/distcache/distcache/internal/base/system"
 	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/wire"
 )
@@ -129,15 +129,10 @@ func ShortDir(t testing.TB) string {
 }
 
 // Listen listens on the given address until the test ends. Without an address it uses a new Unix socket or a free
-// loopback port, depending on network. In a [Bubble] it always uses a free port of the in-memory network.
+// loopback port, depending on network. In a [Bubble] it listens on the in-memory network.
 func Listen(t testing.TB, network string, at ...string) net.Listener {
 	t.Helper()
-	if memory, ok := NetworkOf(t).(*memnet.Network); ok {
-		l, err := memory.Listen("127.0.0.1:0")
-		OK(t, err)
-		t.Cleanup(func() { l.Close() })
-		return l
-	}
+	realclock.Check(t)
 	switch {
 	case len(at) > 0:
 	case network == "unix":
@@ -145,7 +140,7 @@ func Listen(t testing.TB, network string, at ...string) net.Listener {
 	default:
 		at = []string{"127.0.0.1:0"}
 	}
-	l, err := net.Listen(network, at[0])
+	l, err := system.Current().Listen(context.Background(), network, at[0])
 	OK(t, err)
 	t.Cleanup(func() { l.Close() })
 	return l
@@ -155,11 +150,8 @@ func Listen(t testing.TB, network string, at ...string) net.Listener {
 // [Timeout] from now.
 func Dial(t testing.TB, network, address string) net.Conn {
 	t.Helper()
-	dial := new(net.Dialer).DialContext
-	if memory, ok := NetworkOf(t).(*memnet.Network); ok {
-		dial = memory.DialContext
-	}
-	nc, err := dial(context.Background(), network, address)
+	realclock.Check(t)
+	nc, err := system.Current().Dial(context.Background(), network, address)
 	OK(t, err)
 	nc.SetDeadline(time.Now().Add(Timeout))
 	t.Cleanup(func() { nc.Close() })

@@ -5,10 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/system"
 )
 
 // socketTimeout limits one command on HAProxy's admin socket.
@@ -49,7 +50,9 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 // haproxyCommand sends command to HAProxy's admin socket and returns the lines of the response. The response may
 // contain secret keys, so it must not appear in logs or errors.
 func haproxyCommand(ctx context.Context, socket, command string) (lines []string, err error) {
-	c, err := (&net.Dialer{Timeout: socketTimeout}).DialContext(ctx, "unix", socket)
+	dialCtx, cancel := context.WithTimeout(ctx, socketTimeout)
+	defer cancel()
+	c, err := system.Current().Dial(dialCtx, "unix", socket)
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to haproxy's admin socket: %w", err)
 	}
