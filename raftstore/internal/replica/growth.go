@@ -9,7 +9,7 @@ import (
 )
 
 // This file measures how an operation changes the size of the stored data. The rules that use the result are in
-// admission.go.
+// admission_disk.go.
 
 // recordIndex looks up the metadata of applied records. [state.Machine] implements it.
 type recordIndex interface {

@@ -7,7 +7,7 @@ import (
 )
 
 // A marginLedger estimates how much of the last margin is taken by the locks that this leader has admitted; see
-// invariant 10 in admission.go. It does not follow single keys. Instead it adds up the admitted bytes per database and
+// invariant 9 in admission_memory.go. It follows no single key. Instead it adds up the admitted bytes per database and
 // group, and never counts more than the group still has. The zero value is an empty ledger.
 type marginLedger struct {
 	total     int64

@@ -1,69 +1,45 @@
 package replica
 
 import (
-	"cmp"
-	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/internal/data/dblimit"
 	"github.com/distcache/distcache/internal/data/eviction"
 	"github.com/distcache/distcache/internal/data/keymemory"
-	"github.com/distcache/distcache/raftstore/internal/format/entry"
-	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 )
 
-// Admission control
+// Admission control for memory
 //
-// This file has the rules by which the leader refuses writes when memory or disks are full. They aim to keep users who
-// are logged in working, and to refuse first the database that has caused the shortage. The invariants are:
+// Every member keeps all keys in memory. Their estimated memory is the footprint (see package keymemory). This file has
+// the rules by which the leader refuses writes when that memory is full, unless Settings.Sessions limits the keys
+// instead. They aim to keep users who are logged in working, and to refuse first the database that has caused the
+// shortage. The invariants are:
 //
 //  1. The leader decides before it proposes an operation, from the state that it has applied. The state machine knows
 //     nothing of these rules, so nodes of every release apply the same log in the same way.
-//  2. The access rules and the databases' limits are never refused as growth, so that an operator can stop the client
-//     that fills the store.
-//
-// Every member keeps all keys in memory. Their estimated memory is the footprint (see package keymemory). Unless
-// Settings.Sessions limits the keys instead:
-//
-//  3. The capacity is what a quorum of the voters has, whoever leads. A smaller member costs the cluster no key, but
+//  2. The capacity is what a quorum of the voters has, whoever leads. A smaller member costs the cluster no key, but
 //     may be killed. So it cannot join unless the keys fit into it, and the status names it.
-//  4. Only growth of the footprint is refused. Existing keys can always be rewritten, renewed and deleted.
-//  5. An entry in flight holds a reservation until it is applied (memory.go). So no write takes the footprint beyond
+//  3. Only growth of the footprint is refused. Existing keys can always be rewritten, renewed and deleted. The access
+//     rules and the databases' limits are no growth, so that an operator can stop the client that fills the store.
+//  4. An entry in flight holds a reservation until it is applied (memory.go). So no write takes the footprint beyond
 //     keymemory.MaxPercent of the capacity.
-//  6. Above keymemory.TightPercent, TLS sessions and limited databases give way (shortage.go). While they can, a write
+//  5. Above keymemory.TightPercent, TLS sessions and limited databases give way (shortage.go). While they can, a write
 //     waits for the entries in flight instead of being refused because of their reservations.
-//  7. At keymemory.FullPercent, the database with the largest footprint is refused. The others continue, and the
+//  6. At keymemory.FullPercent, the database with the largest footprint is refused. The others continue, and the
 //     smaller a database is, the further it gets.
-//  8. Kept databases, large collections and short-lived keys such as rate limits may grow up to neighborPercent, unless
+//  7. Kept databases, large collections and short-lived keys such as rate limits may grow up to neighborPercent, unless
 //     they are what fills the memory.
-//  9. The last margin, beyond neighborPercent, is for workers that take jobs, and for locks. A key counts as a lock if
+//  8. The last margin, beyond neighborPercent, is for workers that take jobs, and for locks. A key counts as a lock if
 //     it is created only if absent, and its TTL is rare in its database: locks are soon deleted, but others pile up.
-//  10. Keys with rare TTLs cannot use up the last margin. They share a pool, and each database has two small shares of
+//  9. Keys with rare TTLs cannot use up the last margin. They share a pool, and each database has two small shares of
 //     its own. One is for TTLs above maxShortTTL, so that keys which stay for long leave the other to locks.
-//
-// Every node keeps a reserve of disk space (diskspace.go). Removing an element from a collection stores the whole
-// remaining value, so workers could not drain a queue if every store were refused. While disks are below the reserve:
-//
-//  11. An operation is admitted if it does not grow the data (growth.go). Two small kinds of growth are exempt, because
-//     workers need them: the overhead of moving an element to another key, and a stream's pending entries. A published
-//     message takes space only in the Raft log, and is no growth. A paged collection counts as one value.
-//  12. An operation that expects another version of a record is admitted, so that the client gets the conflict, or the
-//     result of an earlier attempt.
-//  13. The database with the most data is refused first. The others may grow while the leader and a quorum have half
-//     of their reserves left.
-//  14. Every member that reports its free space must have room for the operation, and for those that go before it:
-//     deletions and expiry, then workers, then rewrites of the same size, and last growth.
-//  15. Admitted operations are rate limited, so that every node trims its Raft log faster than the log grows.
-//  16. The pieces of a large transaction are neither staged nor applied, because they need space for a second copy.
 
 // ofQuorum returns the highest limit that a quorum has. voters holds the voters' limits, lowest first.
 func ofQuorum(voters []memberhealth.Smallest) memberhealth.Smallest { return voters[(len(voters)-1)/2] }
 
-// quorumCapacity returns the cluster's capacity (invariant 3). voters holds the voters' capacities, lowest first, and
+// quorumCapacity returns the cluster's capacity (invariant 2). voters holds the voters' capacities, lowest first, and
 // is not empty. previous is the capacity so far, and used is the footprint.
 //
 // Of two voters, the smaller would decide alone, as while one of three is being replaced. So the capacity falls to that
@@ -81,7 +57,7 @@ func quorumCapacity(voters []memberhealth.Smallest, previous memberhealth.Smalle
 const (
 	// The databases other than the largest are refused between minOthersPercent and maxOthersPercent.
 	minOthersPercent, maxOthersPercent = 101, 103
-	// neighborPercent is the limit of invariant 8.
+	// neighborPercent is the limit of invariant 7.
 	neighborPercent = 105
 	// crossingPercent is how far the last write that is admitted may exceed its limit. A store thus becomes full for
 	// writes of all usual sizes at once, as in Redis.
@@ -94,7 +70,7 @@ const (
 	// bulkDivisor determines when one kind of item fills the memory: if it takes more than the footprint of the largest
 	// database, divided by bulkDivisor.
 	bulkDivisor = 10
-	// poolDivisor determines the pool of invariant 10: the last margin, divided by poolDivisor.
+	// poolDivisor determines the pool of invariant 9: the last margin, divided by poolDivisor.
 	poolDivisor = 5
 	// rareDivisor determines when a TTL is rare: if its keys take less than the pool, divided by rareDivisor. That is
 	// about a thousandth of the capacity.
@@ -178,7 +154,7 @@ func (r *memoryRules) judge(d state.MemoryDemand) verdict {
 	return result
 }
 
-// limitFor returns the footprint at which item is refused, unless it is a lock (invariants 7 and 8).
+// limitFor returns the footprint at which item is refused, unless it is a lock (invariants 6 and 7).
 func (r *memoryRules) limitFor(item state.NewItem) int64 {
 	if !r.isMeasured {
 		r.databases = r.index.DatabaseFootprints()
@@ -213,7 +189,7 @@ func (r *memoryRules) shortLivedKeys(db uint8) (keys int64) {
 	return keys
 }
 
-// judgeAsLock decides whether item may use the last margin (invariants 9 and 10). It is part of a write that adds the
+// judgeAsLock decides whether item may use the last margin (invariants 8 and 9). It is part of a write that adds the
 // given bytes.
 //
 // The pool is divided as a network switch divides its buffer, by dynamic thresholds (Choudhury and Hahne, 1998): the
@@ -249,92 +225,6 @@ func (r *memoryRules) judgeAsLock(item state.NewItem, bytes int64) verdict {
 	return refused
 }
 
-// sameShare reports whether keys of the groups a and b count towards the same share of their database (invariant 10).
+// sameShare reports whether keys of the groups a and b count towards the same share of their database (invariant 9).
 // Keys without a TTL go with the short-lived keys, because PHP's lock may have none, and they have only a few groups.
 func sameShare(a, b eviction.Group) bool { return (a <= lastShortGroup) == (b <= lastShortGroup) }
-
-const (
-	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
-	// record. Redis commands such as LMOVE, SMOVE and RENAME, and scripts, may move data into a new record. The
-	// allowance covers the new record's key, header and encryption overhead.
-	moveAllowance = 512
-	// deletionDivisor determines how much of the reserved disk space only deletions and expiry may use: the reserve
-	// divided by deletionDivisor.
-	deletionDivisor = 32
-	// workerDivisor determines in the same way the space that rewrites of the same size leave to workers. Such rewrites
-	// free nothing, and never stop.
-	workerDivisor = 8
-	// rewriteDivisor determines the space that growth leaves to those rewrites, in addition.
-	rewriteDivisor = 16
-	// drainRateDivisor sets the write rate limit on a nearly full disk. The limit, in bytes per second, is the size of
-	// the disk reserve divided by drainRateDivisor.
-	drainRateDivisor = 4
-	// writeAmplification is how many bytes of disk space each byte of a value may need in the Raft log, and again in
-	// the state file. Both files write new pages before they free old pages.
-	writeAmplification = 2
-)
-
-// admission decides which writes the leader accepts while disks are nearly full. It implements [batch.Admission], and
-// is safe for concurrent use.
-type admission struct {
-	self    serverid.ID
-	records recordIndex
-	health  *memberhealth.Members
-	// reserve is how many bytes of disk space the node tries to keep free, or 0 for none. Writes that shrink the stored
-	// data may still use that space.
-	reserve atomic.Int64
-	mayGrow atomic.Uint64 // a databaseSet; see setDatabases
-}
-
-// setDatabases decides which databases may grow (invariant 13). list has those that are in use.
-func (a *admission) setDatabases(list []dblimit.Database, hasHalfReserve bool) {
-	var mayGrow databaseSet
-	if most := dblimit.MostData(list).Bytes; hasHalfReserve && most > 0 {
-		mayGrow = ^mayGrow
-		for _, d := range list {
-			if d.Bytes == most {
-				mayGrow &^= 1 << d.DB
-			}
-		}
-	}
-	a.mayGrow.Store(uint64(mayGrow))
-}
-
-// Admit reports whether op, which stores data, may be proposed although disks are nearly full.
-func (a *admission) Admit(op *entry.Op) bool {
-	if mutant.RefuseShrinking {
-		return false
-	}
-	g, ok := measureGrowth(a.records, op)
-	if !ok || g.reseals {
-		return false
-	}
-	reserve := a.reserve.Load()
-	need := writeAmplification * int64(len(op.Data)+len(op.Replies)+g.touched)
-	switch mayGrow := databaseSet(a.mayGrow.Load()); {
-	case !g.drains() && g.storesIn&^mayGrow != 0:
-		return false
-	case !g.drains():
-		need += reserve/workerDivisor + reserve/rewriteDivisor
-	case g.rewrites && !g.shrinks:
-		need += reserve / workerDivisor
-	case g.bytes > 0, g.publishes:
-		need += reserve / deletionDivisor
-	}
-	room := a.health.MinDrainSpace(a.self, time.Now()) // It already leaves out the space for deletions.
-	return room.Known && need <= room.Bytes
-}
-
-// drains reports whether the operation counts as one that does not grow the data (invariants 11 and 12).
-func (g *growth) drains() bool {
-	allowed := g.pending
-	if g.shrinks {
-		allowed += moveAllowance
-	}
-	return g.conflict || g.bytes <= allowed
-}
-
-// Rate returns the limit, in bytes per second, on the writes that are still accepted while disks are nearly full.
-func (a *admission) Rate() int64 {
-	return max(1, cmp.Or(a.reserve.Load(), defaultReserve)/drainRateDivisor)
-}
