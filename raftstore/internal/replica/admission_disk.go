@@ -24,8 +24,8 @@ import (
 //     messages, the access rules and the databases' limits are no growth. A paged collection counts as one value.
 //  3. An operation that expects another version of a record is admitted, so that the client gets the conflict, or the
 //     result of an earlier attempt.
-//  4. The database with the most data is refused first. The others may grow while the leader and a quorum have half
-//     of their reserves left.
+//  4. Growth is admitted only while the leader and a quorum have half of their reserves left. The database with the
+//     most data then gets no new keys or pages, and its existing keys grow by at most maxRewriteGrowth per write.
 //  5. Every member that reports its free space must have room for the operation, and for those that go before it:
 //     deletions and expiry, then workers, then rewrites of the same size, and last growth.
 //  6. Admitted operations are rate limited, so that every node trims its Raft log faster than the log grows.
@@ -36,6 +36,9 @@ const (
 	// record. Redis commands such as LMOVE, SMOVE and RENAME, and scripts, may move data into a new record. The
 	// allowance covers the new record's key, header and encryption overhead.
 	moveAllowance = 512
+	// maxRewriteGrowth is how many bytes a write may add to an existing key of the database that is refused first. A
+	// login often grows a little, as when a counter gains a digit, and a refused set of memcached deletes it.
+	maxRewriteGrowth = 1 << 10
 	// deletionDivisor determines how much of the reserved disk space only deletions and expiry may use: the reserve
 	// divided by deletionDivisor.
 	deletionDivisor = 32
@@ -61,21 +64,23 @@ type admission struct {
 	// reserve is how many bytes of disk space the node tries to keep free, or 0 for none. Writes that shrink the stored
 	// data may still use that space.
 	reserve atomic.Int64
-	mayGrow atomic.Uint64 // a databaseSet; see setDatabases
+
+	// setDatabases sets these.
+	hasHalfReserve atomic.Bool
+	refusedFirst   atomic.Uint64 // a databaseSet
 }
 
 // setDatabases decides which databases may grow (invariant 4). list has those that are in use.
 func (a *admission) setDatabases(list []dblimit.Database, hasHalfReserve bool) {
-	var mayGrow databaseSet
-	if most := dblimit.MostData(list).Bytes; hasHalfReserve && most > 0 {
-		mayGrow = ^mayGrow
-		for _, d := range list {
-			if d.Bytes == most {
-				mayGrow &^= 1 << d.DB
-			}
+	most := dblimit.MostData(list).Bytes
+	var largest databaseSet
+	for _, d := range list {
+		if d.Bytes == most {
+			largest |= 1 << d.DB
 		}
 	}
-	a.mayGrow.Store(uint64(mayGrow))
+	a.refusedFirst.Store(uint64(largest))
+	a.hasHalfReserve.Store(hasHalfReserve && most > 0)
 }
 
 // Admit reports whether op, which stores data, may be proposed although disks are nearly full.
@@ -89,8 +94,9 @@ func (a *admission) Admit(op *entry.Op) bool {
 	}
 	reserve := a.reserve.Load()
 	need := writeAmplification * int64(len(op.Data)+len(op.Replies)+g.touched)
-	switch mayGrow := databaseSet(a.mayGrow.Load()); {
-	case !g.drains() && g.storesIn&^mayGrow != 0:
+	mayGrow := a.hasHalfReserve.Load() && g.addsTo&databaseSet(a.refusedFirst.Load()) == 0
+	switch {
+	case !g.drains() && !mayGrow:
 		return false
 	case !g.drains():
 		need += reserve/workerDivisor + reserve/rewriteDivisor

@@ -214,6 +214,37 @@ func TestLargestDatabaseIsRefusedFirstOnDisk(t *testing.T) {
 	}
 }
 
+func TestExistingKeysGrowALittleInTheLargestDatabase(t *testing.T) {
+	const most = 1000 + maxRewriteGrowth
+	set := func(size int, c wire.If) *entry.Op {
+		return &entry.Op{Kind: entry.Store, ID: []byte("string"), Data: make([]byte, size), If: wire.Condition{If: c}}
+	}
+	longer, push := storePart("string", 0, most), storePart("list", testVersion, most)
+	for name, tc := range map[string]struct {
+		op   *entry.Op
+		want bool
+	}{
+		"one byte":              {set(1001, wire.Always), true},
+		"the most":              {set(most, wire.Always), true},
+		"too much":              {set(most+1, wire.Always), false},
+		"add":                   {set(1001, wire.IfAbsent), false},
+		"a collection":          {changeOp(push), true},
+		"two keys":              {changeOp(longer, push), true},
+		"beside a new key":      {changeOp(longer, inDatabase(0)), false},
+		"beside a new page":     {changeOp(push, pageIn(0)), false},
+		"beside a smaller one":  {changeOp(longer, inDatabase(1)), true},
+		"too much with version": {changeOp(storePart("list", testVersion, most+1)), false},
+	} {
+		for _, hasHalfReserve := range []bool{true, false} {
+			a := testAdmission(1 << 20)
+			a.setDatabases([]dblimit.Database{{Bytes: 3000}}, hasHalfReserve)
+			if got := a.Admit(tc.op); got != (tc.want && hasHalfReserve) {
+				t.Errorf("%s: with half of the reserve left = %t, admitted = %t", name, hasHalfReserve, got)
+			}
+		}
+	}
+}
+
 // pageIn returns a part that creates a page in the database db.
 func pageIn(db uint8) entry.Part {
 	p := storePart("\x00\x00\x00\x01new page    ", 0, 10)

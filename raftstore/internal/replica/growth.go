@@ -34,7 +34,9 @@ type growth struct {
 	publishes bool // publishes is set if the operation publishes a message.
 	rewrites  bool // rewrites is set if the operation overwrites a value without expecting a version.
 
-	storesIn databaseSet // the databases in which the operation stores records or pages
+	// addsTo has the databases in which the operation creates a record or a page, or enlarges a record by more than
+	// maxRewriteGrowth.
+	addsTo databaseSet
 
 	trees map[treeID]*treeGrowth // the paged collections that the operation changes, which addTrees adds to the totals
 }
@@ -78,10 +80,10 @@ func (g *growth) add(p *entry.Part) {
 	versioned := p.If.If == wire.IfVersion
 	g.conflict = g.conflict || versioned && (!exists || old.Version != p.If.Version)
 	g.reseals = g.reseals || p.Reseal
-	if p.Do == wire.DoStore {
-		g.storesIn |= 1 << (p.DB % wire.Databases) // Pages count for the database of their collection.
+	overwrites := exists && p.If.If != wire.IfAbsent
+	if p.Do == wire.DoStore && (!overwrites || len(p.Value) > old.Size+maxRewriteGrowth) {
+		g.addsTo |= 1 << (p.DB % wire.Databases) // Pages count for the database of their collection.
 	}
-	overwritesWithNoMore := p.If.If != wire.IfAbsent && len(p.Value) <= old.Size
 	switch {
 	case p.Do == wire.DoTouch:
 		g.touched += old.Size
@@ -90,7 +92,7 @@ func (g *growth) add(p *entry.Part) {
 		g.bytes -= len(p.Key) + old.Size
 		g.shrinks = true
 	case p.Do != wire.DoStore:
-	case exists && (versioned || overwritesWithNoMore):
+	case overwrites && (versioned || len(p.Value) <= old.Size):
 		g.bytes += len(p.Value) - old.Size
 		g.shrinks = g.shrinks || len(p.Value) < old.Size
 		g.rewrites = g.rewrites || !versioned
