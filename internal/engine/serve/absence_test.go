@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
@@ -96,7 +97,7 @@ func TestAbsenceEndsConnections(t *testing.T) {
 			s := newServer(t, cfg)
 			patient, impatient := connect(t, s, true), connect(t, s, false)
 			c.absence(s, c.member)
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			patient.wantOpen()
 			if c.reason == "" {
 				impatient.wantOpen()
@@ -121,7 +122,7 @@ func TestClientsReconnectOncePerOutage(t *testing.T) {
 			member.leaderless.Store(new(time.Now()))
 			p.wantClosed()
 			p = connect(t, s, false)
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			p.wantOpen()
 		}
 	})
@@ -150,6 +151,7 @@ func (s countingSession) Next(b []byte) (int, error) {
 
 // TestPauseDiscardsAbandonedInput checks when the requests of a client that has closed its connection are parsed.
 func TestPauseDiscardsAbandonedInput(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.NeedsLinux(t, "detects a disconnect behind unread bytes")
 	for _, c := range []struct {
 		name         string

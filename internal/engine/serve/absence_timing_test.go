@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
@@ -52,7 +53,7 @@ func TestPauseIsOneAbsence(t *testing.T) {
 		s.checkAbsence()
 		member.leaderless.Store(new(time.Now().Add(-time.Minute)))
 		p := connect(t, s, false)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		p.wantOpen()
 	})
 }
@@ -91,6 +92,7 @@ func (s *reportingSession) Ended() { s.report <- s.input }
 // TestConnectionAfterPauseIsSpared checks that only the connections that have waited through a pause lose their input.
 // The clock of a bubble stands still while the server waits for real sockets, so the pause has always just ended.
 func TestConnectionAfterPauseIsSpared(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.NeedsLinux(t, "detects a disconnect behind unread bytes")
 	for _, network := range []string{"tcp", "unix"} {
 		for title, waiting := range map[string]int{"idle": 0, "busy": 3} {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestHandshakeIsAcknowledged(t *testing.T) {
+	testutil.LargeButRaced(t)
 	s := newServer(t, newLines().config())
 	testutil.WantHandshakeAcknowledged(t, func(l net.Listener) { testutil.Serve(t, l, s) })
 }

@@ -12,6 +12,7 @@ import (
 )
 
 func TestCallers(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.NeedsLinux(t, "more loopback addresses, and the process behind a socket")
 	s := new(Server)
 	s.conns = map[*Conn]struct{}{}

@@ -65,6 +65,7 @@ func (s endingSession) Next(b []byte) (int, error) {
 // TestLastResponseLeavesWithTheClose checks that the socket is corked from the last response until the end of the
 // output, unless the response would then have to wait.
 func TestLastResponseLeavesWithTheClose(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, test := range []struct {
 		name, request string
 		delaysClose   bool

@@ -30,6 +30,7 @@ func TestInFlightInOrder(t *testing.T) {
 		jobs["b"].complete("b")
 		jobs["c"].complete("c")
 		testutil.Eventually(t, "two responses are buffered", func() bool { return i.Stats().Untaken == 4 })
+		settle(kind)
 		if len(i.begun) > 0 {
 			t.Error("a fourth request started despite MaxInFlight = 3")
 		}
@@ -121,7 +122,7 @@ func TestSendingPeerIsNotSlow(t *testing.T) {
 		}
 		p.want(strings.Fields(strings.Repeat("x ", 10))...)
 		p.send("say x")
-		time.Sleep(2 * timeout)
+		synctest.Sleep(2 * timeout)
 		p.wantClosed()
 	})
 }
@@ -247,13 +248,13 @@ func TestMessageTimeoutExcludesBackpressure(t *testing.T) {
 		synctest.Wait()
 		_, err = io.WriteString(p, "l")
 		testutil.OK(t, err)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		p.want(long, long)
 		p.send("lo")
 		p.want("hello")
 		_, err = io.WriteString(p, "say he")
 		testutil.OK(t, err)
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		p.wantClosed()
 	})
 }
@@ -503,7 +504,7 @@ func TestRequestTimeoutExcludesClientPause(t *testing.T) {
 		p := &peer{t, dialPipe(s)}
 		_, err := io.WriteString(p, strings.Repeat("load a\n", all))
 		testutil.OK(t, err)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		testutil.OK(t, p.SetReadDeadline(time.Now().Add(testTimeout)))
 		for range all {
 			p.want(answer)
@@ -535,12 +536,16 @@ func TestWrittenResponsesAreFreed(t *testing.T) {
 // TestWaitingRequestsHoldLittle checks that small requests in flight do not pin large pooled buffers left over from
 // earlier responses or requests.
 func TestWaitingRequestsHoldLittle(t *testing.T) {
+	testutil.SerialBubble(t, waitingRequestsHoldLittle)
+}
+
+func waitingRequestsHoldLittle(t *testing.T) {
 	const many = defaultMaxInFlight
 	for range many {
 		b := make([]byte, 0, 1<<15)
 		putBuffer(&b)
 	}
-	i := start(t, "tcp inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 1<<31 - 1})
+	i := start(t, "memory inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 1<<31 - 1})
 	p := i.dial(t)
 	var burst []byte
 	for k := range many {
@@ -609,21 +614,24 @@ func (portCheckConn) HandshakeContext(context.Context) error { return io.EOF }
 // TestPortCheck checks that a client that only tests whether a TLS port is open, as load balancers do, is not counted
 // as a protocol error.
 func TestPortCheck(t *testing.T) {
-	s, err := New(newLines().config())
-	testutil.OK(t, err)
-	ours, theirs := net.Pipe()
-	testutil.OK(t, s.ServeConn(portCheckConn{theirs}))
-	if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("the client read %v, want EOF", err)
-	}
-	s.Close()
-	if n := s.Stats().Broken; n != 0 {
-		t.Errorf("unexpected Stats.Broken = %d", n)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		s, err := New(newLines().config())
+		testutil.OK(t, err)
+		ours, theirs := net.Pipe()
+		testutil.OK(t, s.ServeConn(portCheckConn{theirs}))
+		if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("the client read %v, want EOF", err)
+		}
+		s.Close()
+		if n := s.Stats().Broken; n != 0 {
+			t.Errorf("unexpected Stats.Broken = %d", n)
+		}
+	})
 }
 
 // TestStuckConnection checks that Close returns even if a client makes closing its TLS connection block.
 func TestStuckConnection(t *testing.T) {
+	testutil.LargeButRaced(t) // Close waits for a mutex, which would stop the clock of a bubble.
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
 	ours, theirs := net.Pipe()
@@ -706,15 +714,18 @@ func TestSmallResponseOvertakesLarge(t *testing.T) {
 // TestBusyConnectionsKeepLittle checks that connections that pipeline many requests get larger read buffers, and that
 // these buffers total at most a sixteenth of MaxHeld.
 func TestBusyConnectionsKeepLittle(t *testing.T) {
-	const connections, keeping = 10, 3
-	i := start(t, kinds[0], Limits{MaxHeld: 16 * keeping * busyBuffer})
-	lines := slices.Repeat([]string{strings.Repeat("x", 100)}, 100)
-	for range connections {
-		p := i.dial(t)
-		p.send("say " + strings.Join(lines, "\nsay "))
-		p.want(lines...)
-	}
-	if n := i.counters.unfinished.Load(); n != keeping*busyBuffer {
-		t.Errorf("%d bytes are kept, want %d", n, keeping*busyBuffer)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		const connections, keeping = 10, 3
+		i := start(t, "memory", Limits{MaxHeld: 16 * keeping * busyBuffer})
+		lines := slices.Repeat([]string{strings.Repeat("x", 100)}, 100)
+		for range connections {
+			p := i.dial(t)
+			p.send("say " + strings.Join(lines, "\nsay "))
+			p.want(lines...)
+		}
+		synctest.Wait()
+		if n := i.counters.unfinished.Load(); n != keeping*busyBuffer {
+			t.Errorf("%d bytes are kept, want %d", n, keeping*busyBuffer)
+		}
+	})
 }

@@ -26,6 +26,7 @@ func TestOrdered(t *testing.T) {
 		other := i.dial(t)
 		other.send("say it")
 		other.want("it") // the blocked requests do not delay another connection
+		settle(kind)
 		if len(i.begun) > 0 {
 			t.Error("two requests with the same key are executing concurrently")
 		}
@@ -122,7 +123,7 @@ func TestDrain(t *testing.T) {
 		p.send("do a", "do b", "drain", "do c", "say d")
 		jobs := i.next(2)
 		jobs["b"].complete("b")
-		time.Sleep(time.Millisecond)
+		synctest.Wait()
 		if len(i.begun) > 0 {
 			t.Error("a request after the drain started too early")
 		}
@@ -144,6 +145,7 @@ func TestOverdue(t *testing.T) {
 		p.want("failed", "b", "failed", "c")
 		jobs["a"].complete("a")
 		testutil.Eventually(t, "no request is in flight", func() bool { return i.Stats().InFlight == 0 })
+		synctest.Wait()
 		if len(i.begun) > 0 {
 			t.Error("a request was executed after its timeout response")
 		}

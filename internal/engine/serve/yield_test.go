@@ -35,6 +35,7 @@ func (c *endlessConn) Write(p []byte) (int, error) { return len(p), nil }
 // TestFloodingConnectionYields checks that a connection that always has input yields the CPU regularly, instead of
 // running until the scheduler preempts it.
 func TestFloodingConnectionYields(t *testing.T) {
+	testutil.LargeButRaced(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
