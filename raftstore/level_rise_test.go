@@ -15,6 +15,14 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/test/rafttest"
 )
 
+// needTwoLevels skips the test if this build serves at only one level, so that no level can be held or raised.
+func needTwoLevels(t *testing.T) {
+	t.Helper()
+	if level.Newest == level.Oldest {
+		t.Skip(`this build serves at only one level; run the test with "-tags next"`)
+	}
+}
+
 // waitForLevel waits until all running nodes report the cluster format level want.
 func waitForLevel(t *testing.T, c *testcluster.Cluster, want int) {
 	t.Helper()
@@ -33,6 +41,7 @@ func waitForLevel(t *testing.T, c *testcluster.Cluster, want int) {
 func TestLevelRises(t *testing.T) { testutil.Bubble(t, testLevelRises) }
 
 func testLevelRises(t *testing.T) {
+	needTwoLevels(t)
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n2" })
 	n2 := c.Leader()
 	for _, n := range c.Running() {
