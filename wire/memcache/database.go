@@ -20,7 +20,7 @@ import (
 
 // ServeDatabase is like [Server.Serve], but the clients of l use the database db instead of database 0. Their flush_all
 // empties only that database. If the store has no such database, ServeDatabase closes l and returns an error. A
-// store that is not a [store.Keyspace] has only database 0. While a cluster lacks a database above 15, requests fail.
+// store that is not a [store.Keyspace] has only database 0. Requests for a database that the store lacks fail.
 func (s *Server) ServeDatabase(l net.Listener, db uint8) error {
 	isMissing := db != 0 && s.store.Keyspace == nil || codec.IsHighDB(db) && s.store.Databases == nil
 	if db >= wire.Databases || isMissing {
@@ -98,7 +98,7 @@ func (h *handler) getNow(o *op) bool {
 func (o *op) reportMissingDatabase() {
 	cause := "the custom store has only database 0; implement store.Keyspace"
 	if codec.IsHighDB(o.db) {
-		cause = "the databases above 15 need cluster level 17; upgrade all nodes and proxies, and remove -hold-level"
+		cause = "the custom store does not have this database; implement CountDatabases"
 	}
 	o.s.refusalLog.WarnOf("database", "memcached command refused, because "+cause, "database", o.db)
 	o.conn.AddSymptom(symptom.Symptom{Cause: symptom.NotYet, Command: o.command.String()}, 1)

@@ -4,39 +4,26 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/testsite"
 	"github.com/distcache/distcache/internal/test/testutil"
-	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
 const noSuchDB = "-ERR DB index is out of range"
 
-func holdLevel(cfg *raftstore.Config) { cfg.HoldLevel = true }
-
-func TestDatabasesFollowTheLevel(t *testing.T) {
+func TestHighDatabases(t *testing.T) {
 	testsite.EachRoute(t, func(t *testing.T, via testsite.Route) {
-		s := testsite.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n3" })
-		holder := s.Running()[2]
-		e := via(s, "", s.Running()[0])
+		e := via(testsite.Start(t, 1), "")
 		c, subscriber := e.Connect("SET k 0"), e.Connect("SUBSCRIBE __keyspace@20__:k")
-		for _, command := range []string{"SELECT 16", "MOVE k 16", "COPY k k DB 63"} {
-			c.Want(command, noSuchDB)
-		}
-		c.Want("EVAL return~redis.pcall('select',16) 0", noSuchDB)
-		c.Want("CONFIG GET databases", "[databases 16]")
-		c.Must("FLUSHALL")
-
-		holder.Config.HoldLevel = false
-		holder.Restart()
-		s.Newest()
 		c.Must("SELECT 20", "SET k 20", "COPY k k DB 63", "SELECT 63")
 		c.Want("GET k", "20")
 		c.Want("SELECT 64", noSuchDB)
+		c.Want("EVAL return~redis.pcall('select',64) 0", noSuchDB)
 		c.Want("CONFIG GET databases", "[databases 64]")
 		if got, want := subscriber.Receive(), "[message __keyspace@20__:k set]"; got != want {
 			t.Errorf("the subscriber got %q, want %q", got, want)
@@ -49,18 +36,16 @@ func TestDatabasesFollowTheLevel(t *testing.T) {
 // TestSelectInAnOutage checks that no client is left in database 0 only because the number of databases is unknown.
 func TestSelectInAnOutage(t *testing.T) {
 	testsite.EachRoute(t, func(t *testing.T, via testsite.Route) {
-		s := testsite.Start(t, 3, holdLevel)
+		s := testsite.Start(t, 3)
 		n := s.Followers()[0]
 		e := via(s, "", n)
 		e.Connect("SET k other")
 		n.Isolate()
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		c := e.Connect("SELECT 20")
 		n.Heal()
 		testutil.Eventually(t, "the outage is over", func() bool { return e.Connect().Do("GET k") == "other" })
-		for _, command := range []string{"GET k", "SET k v", "DBSIZE", "KEYS *"} {
-			c.Want(command, "-NOTYET")
-		}
+		c.Want("EXISTS k", "0")
 	})
 }
 

@@ -8,24 +8,20 @@ import (
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
-// highDatabasesLevel is the cluster level that adds the databases above 15.
-const highDatabasesLevel = 17
-
-// checkDatabaseCount checks that the newer proxy offers the databases of a cluster at the given level.
-func (l *load) checkDatabaseCount(level int) {
+// checkDatabaseCount checks that the proxies of both versions offer all databases.
+func (l *load) checkDatabaseCount() {
 	l.t.Helper()
-	_, err := dialRedis(l.t, l.large.newer).Do("SELECT", "16")
-	if (err == nil) != (level >= highDatabasesLevel) {
-		l.t.Errorf("SELECT 16 at level %d: got %v", level, err)
+	for _, address := range []string{l.large.older, l.large.newer} {
+		_, err := dialRedis(l.t, address).Do("SELECT", "63")
+		testutil.OK(l.t, err)
 	}
 }
 
 // checkHighDatabases checks that large collections with equal names stay apart in the databases on both sides of 16 and
-// 32, also after restart has run. The newer proxy must notice those databases without a restart of its own. The
-// collections are deleted afterwards, so that the older version can read a backup.
+// 32, also after restart has run.
 func (l *load) checkHighDatabases(restart func()) {
 	l.t.Helper()
-	l.checkDatabaseCount(highDatabasesLevel)
+	l.checkDatabaseCount()
 	databases := []int{15, 16, 31, 32, 63}
 	in := func(db int, commands ...[]string) []string {
 		l.t.Helper()
@@ -45,7 +41,6 @@ func (l *load) checkHighDatabases(restart func()) {
 			if len(got) < c.paged || !slices.Equal(got, written[fmt.Sprint(db, c.key)]) {
 				l.t.Errorf("%s in database %d has other contents than were written", c.key, db)
 			}
-			in(db, []string{"DEL", c.key})
 		}
 	}
 	_, err := dialRedis(l.t, l.large.older).Do("INFO", "keyspace")

@@ -32,7 +32,10 @@ import (
 const namesFile = "names"
 
 // deliberatelyRemoved lists the last release's names that are gone. The upgrade notes say what replaces each.
-var deliberatelyRemoved = []string{"dc_admin access -check-passwords"}
+var deliberatelyRemoved = []string{
+	"dc_client -redis-volatile-ttl", "dc_client setting redis-volatile-ttl",
+	"dc_server -redis-volatile-ttl", "dc_server setting redis-volatile-ttl",
+}
 
 // TestNames checks that every name in the last release's manual that scripts, configuration files or monitoring may
 // rely on still exists: flags, settings, admin routes, JSON fields, metrics and exit statuses. New names are allowed.
