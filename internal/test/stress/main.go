@@ -1,7 +1,7 @@
 // Stress finds tests that fail by chance. It builds the test binary of each package once, and runs its quick tests
-// again and again, in shuffled order, with different values of GOMAXPROCS, and beside goroutines that keep the CPUs
-// busy. It ends with each test that has failed, its rate of failure, and the command that repeats a failed run. After
-// an interrupt, it reports the runs that have finished. "make stress" runs it.
+// again and again, in shuffled order, with different values of GOMAXPROCS, beside goroutines that keep the CPUs busy,
+// and with pauses at random moments. It ends with each test that has failed, its rate of failure, and the command that
+// repeats a failed run. After an interrupt, it reports the runs that have finished. "make stress" runs it.
 //
 // Usage:
 //
@@ -52,6 +52,7 @@ type stresser struct {
 	goTool, dir, tests string
 	runs, jobs         int
 	timeout            time.Duration
+	pauseEvery         time.Duration
 	stderr             io.Writer
 	report             *report
 }
@@ -65,10 +66,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags.IntVar(&s.runs, "runs", 30, "how often to run the tests of each package")
 	flags.IntVar(&s.jobs, "jobs", runtime.NumCPU(), "how many test processes run concurrently")
 	flags.DurationVar(&s.timeout, "timeout", 20*time.Minute, "the time limit of one run")
+	flags.DurationVar(&s.pauseEvery, "pause-every", 10*time.Second,
+		"the mean `time` for which a test process runs between two pauses; 0 means no pauses")
 	hogs := flags.Int("hogs", runtime.NumCPU(), "how many goroutines keep the CPUs busy")
 	_ = flags.Parse(args) // Parse exits on an error.
-	if flags.NArg() == 0 || s.runs < 1 || s.jobs < 1 || *hogs < 0 {
-		return errors.New("usage: stress [flags] PACKAGE...; -runs and -jobs must be at least 1, and -hogs at least 0")
+	if flags.NArg() == 0 || s.runs < 1 || s.jobs < 1 || *hogs < 0 || s.pauseEvery < 0 {
+		return errors.New("usage: stress [flags] PACKAGE...; -runs and -jobs must be at least 1, and no flag negative")
 	}
 	packages, err := s.list(ctx, flags.Args())
 	if err != nil {
@@ -165,7 +168,7 @@ func (s *stresser) runOnce(ctx context.Context, result *packageResult, binary, l
 		repeat += " " + shellescape.Quote("-"+f)
 	}
 	test.Dir, test.WaitDelay = result.pkg, time.Minute
-	output, err := test.CombinedOutput()
+	output, err := runWithPauses(test, s.pauseEvery)
 	switch {
 	case ctx.Err() != nil:
 		return nil

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
 )
@@ -51,6 +54,17 @@ func TestOtherFailures(t *testing.T) {
 		if out, err := stressFixture(t, tests); !errors.Is(err, errFailed) || !strings.Contains(out, want) {
 			t.Errorf("%s: got %v and the output\n%s", tests, err, out)
 		}
+	}
+}
+
+func TestProcessIsPausedAndContinued(t *testing.T) {
+	testutil.Large(t)
+	// The shell exits when it is continued after setting its trap.
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+	defer cancel()
+	shell := exec.CommandContext(ctx, "sh", "-c", `trap 'echo continued; exit' CONT; while :; do sleep 0.1; done`)
+	if output, err := runWithPauses(shell, time.Second); err != nil || string(output) != "continued\n" {
+		t.Errorf("got %q, %v", output, err)
 	}
 }
 
