@@ -38,6 +38,7 @@ var All = []Release{
 	{"0.16.0", "4a835102"},
 	{"0.17.0", "f4fdb11b"},
 	{"0.18.0", "e4fa4ae2"},
+	{"0.19.0", "c867a4dc"},
 }
 
 // First returns the oldest release.
