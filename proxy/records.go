@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -76,7 +76,7 @@ func (l *link) askAboutRecords() {
 	if n, _ := l.remote.StateOps(); n <= 0 {
 		return
 	}
-	_, _ = l.conn.Start(wire.OpHave, []byte(access.RecordsQuery), func(response []byte, err error) {
+	_, _ = l.conn.Start(wire.OpHave, []byte(codec.RecordsQuery), func(response []byte, err error) {
 		l.deniesRecords.Store(err == nil && wire.ParseStatus(response) == wire.Denied)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -53,7 +54,7 @@ func (p proxyExtension) PasswordTwin() store.Records {
 // of any later request. A server that does not know the mark gives all of the proxy's connections the same rights.
 func (l *link) markIfTwin() {
 	if n, _ := l.remote.StateOps(); n > 0 && l.u.p.parent != nil {
-		_, _ = l.conn.Start(wire.OpHave, []byte(access.ServeRequest), func([]byte, error) {})
+		_, _ = l.conn.Start(wire.OpHave, []byte(codec.TwinRequest), func([]byte, error) {})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -53,7 +54,7 @@ func (s *servedSite) allowProxies(rule access.Rule) {
 func (s *servedSite) marked(name string) rawConn {
 	s.T.Helper()
 	c := s.direct(name, s.Followers()[0]).raw()
-	c.want(have(access.ServeRequest), wire.OK)
+	c.want(have(codec.TwinRequest), wire.OK)
 	return c
 }
 
@@ -61,8 +62,8 @@ func (s *servedSite) marked(name string) rawConn {
 type unmarkedConn struct{ net.Conn }
 
 func (c unmarkedConn) Write(b []byte) (int, error) {
-	garbled := strings.ToUpper(access.ServeRequest)
-	return c.Conn.Write(bytes.ReplaceAll(b, []byte(access.ServeRequest), []byte(garbled)))
+	garbled := strings.ToUpper(codec.TwinRequest)
+	return c.Conn.Write(bytes.ReplaceAll(b, []byte(codec.TwinRequest), []byte(garbled)))
 }
 
 // wantLogged fails the test unless log contains text.

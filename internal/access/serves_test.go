@@ -102,9 +102,9 @@ func TestClientOfAProxyCannotSendTheMark(t *testing.T) {
 		defer s.fill(0)()
 		for _, e := range s.proxies() {
 			c := e.raw()
-			c.want(have(access.ServeRequest), wire.NotOK)
+			c.want(have(codec.TwinRequest), wire.NotOK)
 			c.want(load("s"), wire.Denied)
-			if err := e.Proxy.Have(s.Context(), []byte(access.ServeRequest)); err != wire.NotOK {
+			if err := e.Proxy.Have(s.Context(), []byte(codec.TwinRequest)); err != wire.NotOK {
 				t.Errorf("Have returns %v, want %v", err, wire.NotOK)
 			}
 			e.wantNoApplicationData()

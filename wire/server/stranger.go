@@ -31,12 +31,3 @@ func (h *handler) checkStranger(op wire.Op) error {
 		"TLS: address with -certs, or set -insecure-clients", "client", client.String(), "operation", op.String())
 	return wire.Denied
 }
-
-// answerRecordsQuery responds to the request access.RecordsQuery with the given UID.
-func (h *handler) answerRecordsQuery(uid uint32) {
-	status := wire.OK
-	if h.s.isStranger(h.conn) {
-		status = wire.Denied
-	}
-	h.conn.Answer(reservedAnswer{uid, status})
-}

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
@@ -44,7 +43,7 @@ func TestStrangersGetOnlySessions(t *testing.T) {
 		Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	c := connectFrom(t, cfg, &net.TCPAddr{IP: net.ParseIP("192.0.2.1")})
 
-	c.want(wire.Denied, wire.OpHave, []byte(access.RecordsQuery))
+	c.want(wire.Denied, wire.OpHave, []byte(codec.RecordsQuery))
 	if log.String() != "" {
 		t.Errorf("the question was logged: %s", &log)
 	}
@@ -94,7 +93,7 @@ func TestWhoIsAStranger(t *testing.T) {
 		{&net.UnixAddr{Net: "unix"}, true, wire.OK},
 	} {
 		c := connectFrom(t, server.Config{Store: newMemory(t), LocalRecords: test.localRecords}, test.from)
-		c.want(test.want, wire.OpHave, []byte(access.RecordsQuery))
+		c.want(test.want, wire.OpHave, []byte(codec.RecordsQuery))
 		if got := c.roundTrip(codec.OpCount, nil); !bytes.HasPrefix(got, []byte{byte(test.want)}) {
 			t.Errorf("%+v: COUNT returns %v", test, got)
 		}

@@ -6,11 +6,8 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/extension"
+	"github.com/distcache/distcache/internal/protocol/codec"
 )
-
-// ReportPrefix is a reserved session ID with which a proxy reports its symptoms. The proxy appends a [Report] in JSON,
-// and sends the ID in a HAVE request. The ID is too long for a real session, so every server responds NotOK.
-const ReportPrefix = "distcache: this proxy reports the following symptoms of its own clients: "
 
 const (
 	maxReported    = 4096     // maxReported limits the symptoms that a server keeps from all reports together.
@@ -27,7 +24,7 @@ type Report struct {
 }
 
 // EmptyReport is the encoded report that a server assumes for a new connection.
-const EmptyReport = ReportPrefix + "{}"
+const EmptyReport = codec.SymptomReport + "{}"
 
 // A Reporter is the extension of a proxy; see package extension.
 type Reporter interface {
@@ -47,10 +44,10 @@ func EncodeReport(list []Symptom, own Validity) string {
 	list = slices.DeleteFunc(list, func(s Symptom) bool { return !s.isReportable() })
 	// Marshal fails only for a year above 9999, which no certificate has.
 	text, _ := json.Marshal(Report{Symptoms: list[:min(len(list), maxPerReport)], Certificate: own})
-	return ReportPrefix + string(text)
+	return codec.SymptomReport + string(text)
 }
 
-// Receive records the report that the named proxy has sent on conn. text is the JSON after the ReportPrefix. Receive
+// Receive records the report that the named proxy has sent on conn. text is the JSON after the ID. Receive
 // ignores a malformed report, and symptoms that it does not know.
 func (t *Tracker) Receive(conn Conn, proxy string, text []byte) {
 	var r Report

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/distcache/distcache/internal/protocol/codec"
 )
 
 func wantList(t *testing.T, tracker *Tracker, want ...Symptom) {
@@ -19,7 +21,7 @@ func wantList(t *testing.T, tracker *Tracker, want ...Symptom) {
 
 // send delivers an encoded report as a server would.
 func send(to *Tracker, conn Conn, proxy, report string) {
-	to.Receive(conn, proxy, []byte(strings.TrimPrefix(report, ReportPrefix)))
+	to.Receive(conn, proxy, []byte(strings.TrimPrefix(report, codec.SymptomReport)))
 }
 
 var flush = Symptom{Cause: FlushForbidden, Protocol: Redis, Command: "flushdb", DB: 1, Client: "10.0.0.1"}

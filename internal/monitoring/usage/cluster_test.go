@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
-	"github.com/distcache/distcache/internal/monitoring/usage"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testsite"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -139,7 +139,7 @@ func TestProxyCannotChargeAnUnservedName(t *testing.T) {
 func TestProxyWithoutReportsCountsAsItself(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t)
-		s.rewrite(usage.Offer, strings.ToUpper(usage.Offer))
+		s.rewrite(codec.UsageOffer, strings.ToUpper(codec.UsageOffer))
 		shop := login(s.proxy("proxy1"), "shop")
 		r := s.hotDuring(func() { shop.Must("PUBLISH news m") })
 		fronttest.Expect(t, "the commands", keylessOf(r), "proxy1 publish(news) 1")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/monitoring/hot"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -19,7 +20,7 @@ func TestLargeSampleKeepsItsApplicationsAndHottestKeys(t *testing.T) {
 		sample.Keys = append(sample.Keys, hot.Key{Key: key, Count: count})
 	}
 	id := Report{Sample: sample}.Encode()
-	got, ok := Parse(bytes.TrimPrefix(id, []byte(ReportPrefix)))
+	got, ok := Parse(bytes.TrimPrefix(id, []byte(codec.UsageReport)))
 	if !ok || len(id) > wire.MaxPayload {
 		t.Fatalf("a report of %d bytes cannot be sent and parsed", len(id))
 	}
@@ -43,7 +44,7 @@ func TestMalformedMessages(t *testing.T) {
 
 // TestLocalClientsCannotSendTheIDs checks that the IDs are too long for a proxy to pass them on.
 func TestLocalClientsCannotSendTheIDs(t *testing.T) {
-	if min(len(Offer), len(ReportPrefix)) <= wire.MaxID {
+	if min(len(codec.UsageOffer), len(codec.UsageReport)) <= wire.MaxID {
 		t.Error("an ID is short enough for a session")
 	}
 }

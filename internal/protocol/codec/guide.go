@@ -6,13 +6,6 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// WhomToAsk is a reserved session ID with which a client asks for a routing hint: would another server, usually the
-// cluster's leader, respond faster?
-//
-// The client sends the ID in a HAVE request. The ID is too long for a real session, so every server responds NotOK. A
-// cluster node appends a [Guide] to that status: u64 Self, u64 Better.
-const WhomToAsk = "distcache: please tell me who you are, and whom I had better ask than you"
-
 // A Guide tells a client which server of a cluster would respond faster, usually the leader. A server sends a Guide in
 // response to the query [WhomToAsk].
 type Guide struct {

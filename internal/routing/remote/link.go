@@ -17,7 +17,7 @@ type Link interface {
 	// channel.
 	AskFarewell() <-chan struct{}
 	// Notices returns the channel that receives the server's other notices. Each is a further response to the request
-	// of AskFarewell, with the status OK and then the notice. A server sends them only after usage.Offer.
+	// of AskFarewell, with the status OK and then the notice. A server sends them only after codec.UsageOffer.
 	Notices() <-chan []byte
 	// StateOps returns how many operations on records the server supports. The second result is false until the server
 	// has reported that number. Call Conn.Learn to ask for it.
