@@ -49,6 +49,7 @@ func awaitCluster(t *testing.T, shard *Conn) {
 }
 
 func TestShardIsRefused(t *testing.T) {
+	testutil.Large(t)
 	shard, _ := startShard(t, "0 8000")
 	job := Job{Source: shard, Target: startDistcache(t), Databases: []int{0}}
 	expectError(t, "one shard", job.Copy, job.Compare)
@@ -85,6 +86,7 @@ func TestOnlyShardOfClusterIsCopied(t *testing.T) {
 }
 
 func TestReplicaWithoutMasterIsRefused(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startRedis(t), Target: startDistcache(t)}
 	testutil.OK(t, job.Check())
 	_, silentPort, err := net.SplitHostPort(testutil.Listen(t, "tcp").Addr().String())
@@ -99,6 +101,7 @@ func TestReplicaWithoutMasterIsRefused(t *testing.T) {
 }
 
 func TestForbiddenDatabaseIsNamed(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startDistcache(t), Target: startRedis(t)}
 	execute(t, job.Target, "ACL SETUSER default -dbsize")
 	err := job.CheckEmpty()

@@ -42,7 +42,7 @@ func expectFlagsUnchecked(t *testing.T, job *Job, want bool) {
 
 func TestCopyKeepsClientFlags(t *testing.T) {
 	for name, forbidden := range map[string][]string{"with MULTI": nil, "without MULTI": {"MULTI", "EXEC", "DISCARD"}} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 			execute(t, job.Source, flaggedData)
 			execute(t, job.Target, "DC.SET plain 0 z 7")
@@ -64,32 +64,35 @@ func TestCopyKeepsClientFlags(t *testing.T) {
 }
 
 func TestValuesAreNotCopiedWithoutTheirFlags(t *testing.T) {
-	for name, start := range map[string]func(*testing.T) *Conn{
-		"Redis":         func(t *testing.T) *Conn { return startRedis(t) },
-		"older release": func(t *testing.T) *Conn { return asOlderRelease(startDistcache(t)) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			job := Job{Source: startDistcache(t), Target: start(t)}
-			execute(t, job.Source, flaggedData)
-			expectProblems(t, job.Copy, errNoFlags)
-			expectReply(t, job.Target, "EXISTS login forever", "0")
-			expectReply(t, job.Target, "EXISTS plain jobs", "2")
+	check := func(t *testing.T, target *Conn) {
+		job := Job{Source: startDistcache(t), Target: target}
+		execute(t, job.Source, flaggedData)
+		expectProblems(t, job.Copy, errNoFlags)
+		expectReply(t, job.Target, "EXISTS login forever", "0")
+		expectReply(t, job.Target, "EXISTS plain jobs", "2")
 
-			execute(t, job.Target, "SET login x PX 5000000; SET forever y")
-			expectProblems(t, job.Compare, errNoFlags)
-		})
+		execute(t, job.Target, "SET login x PX 5000000; SET forever y")
+		expectProblems(t, job.Compare, errNoFlags)
 	}
+	t.Run("Redis", func(t *testing.T) {
+		testutil.Large(t)
+		check(t, startRedis(t))
+	})
+	testutil.RunBubble(t, "older release", func(t *testing.T) { check(t, asOlderRelease(startDistcache(t))) })
 }
 
 func TestTargetThatForbidsWritingFlagsFailsTheCopy(t *testing.T) {
-	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
-	execute(t, job.Source, "DC.SET login 0 x 1; SET plain z")
-	job.Target = restricted(job.Target, forbidCommands("DC.SET", "RESTORE"))
-	expectProblems(t, job.Copy, errCommandForbidden)
-	expectReply(t, job.Target, "SCAN 0 COUNT 1000", "[0 [plain]]")
+	testutil.Bubble(t, func(t *testing.T) {
+		job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+		execute(t, job.Source, "DC.SET login 0 x 1; SET plain z")
+		job.Target = restricted(job.Target, forbidCommands("DC.SET", "RESTORE"))
+		expectProblems(t, job.Copy, errCommandForbidden)
+		expectReply(t, job.Target, "SCAN 0 COUNT 1000", "[0 [plain]]")
+	})
 }
 
 func TestFlagsInTargetDifferFromRedis(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startRedis(t), Target: startDistcache(t)}
 	execute(t, job.Source, "SET login x")
 	warnings := recordWarnings(&job)
@@ -107,7 +110,7 @@ func TestHiddenFlagsPreventACopyAndAreReportedAsUnchecked(t *testing.T) {
 			return restricted(c, forbidCommands("DC.FLAGS"))
 		},
 	} {
-		t.Run(warning, func(t *testing.T) {
+		testutil.RunBubble(t, warning, func(t *testing.T) {
 			hidden := startDistcache(t)
 			execute(t, hidden, "DC.SET forever 0 y 4294967295")
 			job := Job{Source: hide(t, hidden), Target: startDistcache(t)}
@@ -128,29 +131,31 @@ func TestHiddenFlagsPreventACopyAndAreReportedAsUnchecked(t *testing.T) {
 }
 
 func TestValueAndFlagsAreReadAtomically(t *testing.T) {
-	records := newStore(t)
-	writer := serveStore(t, records)
-	execute(t, writer, "DC.SET login 0 old 1")
+	testutil.Bubble(t, func(t *testing.T) {
+		records := newStore(t)
+		writer := serveStore(t, records)
+		execute(t, writer, "DC.SET login 0 old 1")
 
-	source := serveStore(t, records)
-	job := Job{Source: source, Target: startDistcache(t)}
-	testutil.OK(t, job.Check())
+		source := serveStore(t, records)
+		job := Job{Source: source, Target: startDistcache(t)}
+		testutil.OK(t, job.Check())
 
-	// Another client replaces the value after the server has answered all commands before DUMP.
-	commands := source.valueCommands("login")
-	replies, err := source.pipeline(commands[:len(commands)/2])
-	testutil.OK(t, err)
-	execute(t, writer, "DC.SET login 0 new 2")
-	rest, err := source.pipeline(commands[len(commands)/2:])
-	testutil.OK(t, err)
+		// Another client replaces the value after the server has answered all commands before DUMP.
+		commands := source.valueCommands("login")
+		replies, err := source.pipeline(commands[:len(commands)/2])
+		testutil.OK(t, err)
+		execute(t, writer, "DC.SET login 0 new 2")
+		rest, err := source.pipeline(commands[len(commands)/2:])
+		testutil.OK(t, err)
 
-	payload, flags, err := source.parseValue(append(replies, rest...))
-	testutil.OK(t, err)
-	_, value, err := dump{payload: payload.text}.decode()
-	testutil.OK(t, err)
-	if got := string(value) + " " + flags; got != "new 2" {
-		t.Errorf("got the value and flags %q, want those of one write", got)
-	}
+		payload, flags, err := source.parseValue(append(replies, rest...))
+		testutil.OK(t, err)
+		_, value, err := dump{payload: payload.text}.decode()
+		testutil.OK(t, err)
+		if got := string(value) + " " + flags; got != "new 2" {
+			t.Errorf("got the value and flags %q, want those of one write", got)
+		}
+	})
 }
 
 func TestValueWithUnknownFlagsIsNotRead(t *testing.T) {
@@ -178,20 +183,24 @@ func TestValueWithUnknownFlagsIsNotRead(t *testing.T) {
 }
 
 func TestKeyWithForbiddenFlagsFailsTheCopy(t *testing.T) {
-	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
-	execute(t, job.Source, "DC.SET login 0 x 1; DC.SET other 0 y 1")
-	job.Source = restricted(job.Source, forbidKeys("other"))
-	expectProblems(t, job.Copy, "NOPERM")
-	expectReply(t, job.Target, "KEYS *", "[login]")
+	testutil.Bubble(t, func(t *testing.T) {
+		job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+		execute(t, job.Source, "DC.SET login 0 x 1; DC.SET other 0 y 1")
+		job.Source = restricted(job.Source, forbidKeys("other"))
+		expectProblems(t, job.Copy, "NOPERM")
+		expectReply(t, job.Target, "KEYS *", "[login]")
+	})
 }
 
 // Access rules may limit a client to the job's databases, and a node logs each refusal.
 func TestCheckForFlagsUsesOnlyTheJobsDatabase(t *testing.T) {
-	job := Job{Source: startDistcache(t), Target: startDistcache(t), Databases: []int{2}, TargetDatabase: new(3)}
-	testutil.OK(t, job.Check())
-	for c, want := range map[*Conn]string{job.Source: " db=2 ", job.Target: " db=3 "} {
-		if got := ask(t, c, "CLIENT INFO"); !strings.Contains(got, want) {
-			t.Errorf("the connection is %q, want%s", got, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		job := Job{Source: startDistcache(t), Target: startDistcache(t), Databases: []int{2}, TargetDatabase: new(3)}
+		testutil.OK(t, job.Check())
+		for c, want := range map[*Conn]string{job.Source: " db=2 ", job.Target: " db=3 "} {
+			if got := ask(t, c, "CLIENT INFO"); !strings.Contains(got, want) {
+				t.Errorf("the connection is %q, want%s", got, want)
+			}
 		}
-	}
+	})
 }

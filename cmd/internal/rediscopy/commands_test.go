@@ -8,6 +8,7 @@ import (
 )
 
 func TestCopyWarnsOfMissingCommands(t *testing.T) {
+	testutil.Large(t)
 	source := startRedis(t)
 	expectCopyWarning := func(target *Conn, want string) {
 		t.Helper()

@@ -1,6 +1,10 @@
 package rediscopy
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/distcache/distcache/internal/test/testutil"
+)
 
 func TestCompareFindsEachDifference(t *testing.T) {
 	const data = `SET text a; SET login a EX 5000; RPUSH list a b; SADD set a b; HSET hash a b; ZADD sorted 1 a;
@@ -29,7 +33,7 @@ func TestCompareFindsEachDifference(t *testing.T) {
 		"XGROUP CREATECONSUMER stream workers two": {errOtherValue},
 		"FUNCTION DELETE greetings":                {errMissing},
 	} {
-		t.Run(change, func(t *testing.T) {
+		testutil.RunBubble(t, change, func(t *testing.T) {
 			job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 			execute(t, job.Source, data)
 			mustDo(t, job.Source, command{"FUNCTION", "LOAD", library})

@@ -48,6 +48,7 @@ func expectSameReply(t *testing.T, original, copied *Conn, script string) {
 }
 
 func TestCopyKeepsAllDatabasesAndTypes(t *testing.T) {
+	testutil.Large(t)
 	original := startRedis(t)
 	fill(t, original, 5, 10)
 	execute(t, original, `SELECT 15; DEBUG POPULATE 600; SET login x EX 5000; SET distant x EX 999999999999;
@@ -78,36 +79,41 @@ func TestCopyKeepsLargeCollections(t *testing.T) {
 
 // TestCopyInPages takes the path of large collections with small ones that span several pages.
 func TestCopyInPages(t *testing.T) {
-	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
-	fill(t, job.Source, 2*batchSize+1, 1)
-	for _, key := range []string{"list", "set", "hash", "sorted", "stream"} {
-		testutil.OK(t, job.copyLarge(dump{key: key}))
-	}
-	fields := ""
-	for i := range 2*batchSize + 1 {
-		fields += fmt.Sprint(" ", i+1)
-	}
-	for _, read := range []string{
-		"DBSIZE", "LRANGE list 0 -1", "SORT set ALPHA", "HLEN hash", "HMGET hash" + fields,
-		"ZRANGE sorted 0 -1 WITHSCORES", "XRANGE stream - +", "XINFO GROUPS stream", "XPENDING stream workers",
-		"XADD stream 99999-* job next",
-	} {
-		expectSameReply(t, job.Source, job.Target, read)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+		fill(t, job.Source, 2*batchSize+1, 1)
+		for _, key := range []string{"list", "set", "hash", "sorted", "stream"} {
+			testutil.OK(t, job.copyLarge(dump{key: key}))
+		}
+		fields := ""
+		for i := range 2*batchSize + 1 {
+			fields += fmt.Sprint(" ", i+1)
+		}
+		for _, read := range []string{
+			"DBSIZE", "LRANGE list 0 -1", "SORT set ALPHA", "HLEN hash", "HMGET hash" + fields,
+			"ZRANGE sorted 0 -1 WITHSCORES", "XRANGE stream - +", "XINFO GROUPS stream", "XPENDING stream workers",
+			"XADD stream 99999-* job next",
+		} {
+			expectSameReply(t, job.Source, job.Target, read)
+		}
+	})
 }
 
 func TestCopyDiscardsWhatAnInterruptedCopyLeft(t *testing.T) {
-	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
-	half := strings.Repeat("x", maxRestoreBytes/2)
-	mustDo(t, job.Source, command{"RPUSH", "queue", half, half, "last"}, command{"EXPIRE", "queue", "5000"})
-	mustDo(t, job.Target, command{"RPUSH", partialKey, "leftover"})
-	expectProblems(t, job.Copy)
-	expectSameReply(t, job.Source, job.Target, "LRANGE queue 0 -1")
-	expectReply(t, job.Target, "KEYS *", "[queue]")
-	expectReply(t, job.Target, "PERSIST queue", "1")
+	testutil.Bubble(t, func(t *testing.T) {
+		job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+		half := strings.Repeat("x", maxRestoreBytes/2)
+		mustDo(t, job.Source, command{"RPUSH", "queue", half, half, "last"}, command{"EXPIRE", "queue", "5000"})
+		mustDo(t, job.Target, command{"RPUSH", partialKey, "leftover"})
+		expectProblems(t, job.Copy)
+		expectSameReply(t, job.Source, job.Target, "LRANGE queue 0 -1")
+		expectReply(t, job.Target, "KEYS *", "[queue]")
+		expectReply(t, job.Target, "PERSIST queue", "1")
+	})
 }
 
 func TestCopyReportsWhatDoesNotFit(t *testing.T) {
+	testutil.Large(t)
 	huge := strings.Repeat("x", 5<<20)
 	for name, write := range map[string]command{
 		"key":     {"SET", huge[:5000], "x"},
@@ -126,6 +132,7 @@ func TestCopyReportsWhatDoesNotFit(t *testing.T) {
 }
 
 func TestCopyFailsForDatabaseThatTargetLacks(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startRedis(t), Target: startDistcache(t)}
 	execute(t, job.Source, "SELECT 64; SET login x")
 	if _, err := job.Copy(); err == nil || !strings.Contains(err.Error(), "database 64") {
@@ -134,6 +141,7 @@ func TestCopyFailsForDatabaseThatTargetLacks(t *testing.T) {
 }
 
 func TestCopyChangesTheDatabaseNumber(t *testing.T) {
+	testutil.Large(t)
 	original := startRedis(t)
 	execute(t, original, "SET other x; SELECT 17; SET login alice EX 5000")
 	fill(t, original, 5, 10)

@@ -32,7 +32,8 @@ func serveStore(t *testing.T, records *store.Memory) *Conn {
 	return NewConn(testutil.Dial(t, "tcp", listener.Addr().String()), "distcache", testutil.Timeout)
 }
 
-// startRedis connects to a new redis-server, which gets the given additional flags.
+// startRedis connects to a new redis-server, which gets the given additional flags. It is for large tests; quick
+// tests use a fakeRedis.
 func startRedis(t *testing.T, flags ...string) *Conn {
 	testutil.Needs(t, "redis-server")
 	socket := filepath.Join(testutil.ShortDir(t), "redis")

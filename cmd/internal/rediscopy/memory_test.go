@@ -39,6 +39,7 @@ func expectHarmlessCopy(t *testing.T, job Job) {
 }
 
 func TestRedisThatCouldEvictIsNotRead(t *testing.T) {
+	testutil.Large(t)
 	for name, free := range map[string]int64{"at the limit": 300 << 10, "large value": 1 << 20} {
 		t.Run(name, func(t *testing.T) {
 			redis := startEvictingRedis(t, 2, 1<<20, free)
@@ -55,23 +56,27 @@ func TestRedisThatCouldEvictIsNotRead(t *testing.T) {
 }
 
 func TestBatchesFitIntoFreeMemory(t *testing.T) {
+	testutil.Large(t)
 	source := startEvictingRedis(t, 40, 80_000, 1<<20)
 	expectHarmlessCopy(t, Job{Source: source, Target: startDistcache(t)})
 }
 
 func TestFullRedisWithNothingToEvictIsCopied(t *testing.T) {
+	testutil.Large(t)
 	source := startEvictingRedis(t, 0, 0, 300<<10)
 	execute(t, source, "PERSIST login")
 	expectHarmlessCopy(t, Job{Source: source, Target: startDistcache(t)})
 }
 
 func TestValuesOfUnknownSizeAreNotRead(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startEvictingRedis(t, 0, 0, 1<<20), Target: startDistcache(t)}
 	execute(t, job.Source, "ACL SETUSER default -memory")
 	expectError(t, "refused MEMORY USAGE", job.Copy)
 }
 
 func TestSourceThatRefusesInfoIsCopiedWithWarnings(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startEvictingRedis(t, 40, 80_000, 1<<20), Target: startDistcache(t)}
 	execute(t, job.Source, "ACL SETUSER default -info")
 	warnings := recordWarnings(&job)
@@ -84,6 +89,7 @@ func TestSourceThatRefusesInfoIsCopiedWithWarnings(t *testing.T) {
 }
 
 func TestEvictionDuringJobFailsIt(t *testing.T) {
+	testutil.Large(t)
 	job := Job{Source: startEvictingRedis(t, 0, 0, 1<<30), Target: startDistcache(t)}
 	testutil.OK(t, job.Check())
 	execute(t, job.Source, "CONFIG SET maxmemory 1; CONFIG SET maxmemory 0")

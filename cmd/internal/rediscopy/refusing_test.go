@@ -36,14 +36,21 @@ func forbidKeys(part string) restriction {
 // restricted returns a connection to the server of c that behaves like that of a restricted user. It replaces each
 // refused command with a script that returns the error.
 func restricted(c *Conn, r restriction) *Conn {
+	return replacingCommands(c, func(args []string) []string {
+		if refusal := r(args); refusal != "" {
+			return []string{"EVAL", "return redis.error_reply(ARGV[1])", "0", refusal}
+		}
+		return args
+	})
+}
+
+// replacingCommands returns a connection to the server of c that sends the result of replace instead of each command.
+func replacingCommands(c *Conn, replace func(args []string) []string) *Conn {
 	rewrite := func(requests []byte) (rewritten []byte) {
 		for len(requests) > 0 {
 			var args []string
 			args, requests = cutCommand(requests)
-			if refusal := r(args); refusal != "" {
-				args = []string{"EVAL", "return redis.error_reply(ARGV[1])", "0", refusal}
-			}
-			rewritten = append(rewritten, fronttest.Command(args...)...)
+			rewritten = append(rewritten, fronttest.Command(replace(args)...)...)
 		}
 		return rewritten
 	}

@@ -8,6 +8,7 @@ import (
 )
 
 func TestCopyOntoItselfIsRefused(t *testing.T) {
+	testutil.Large(t)
 	server := startRedis(t)
 	job := Job{Source: server, Target: server}
 	expectError(t, "the same server", job.Copy)
@@ -19,7 +20,7 @@ func TestCopyWithinOneClusterIsRefused(t *testing.T) {
 		"the same number":  {Databases: []int{2}},
 		"a changed number": {Databases: []int{2}, TargetDatabase: new(3)},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			records := newStore(t)
 			job.Source = serveStore(t, records)
 			job.Target = serveStore(t, records)
@@ -32,19 +33,21 @@ func TestCopyWithinOneClusterIsRefused(t *testing.T) {
 }
 
 func TestLaggingSourceOfTheSameClusterIsRefused(t *testing.T) {
-	records := newStore(t)
-	misses := 2
-	hideMarker := func(b []byte) []byte {
-		if misses == 0 || !bytes.Contains(b, []byte(markerPrefix)) {
-			return b
+	testutil.Bubble(t, func(t *testing.T) {
+		records := newStore(t)
+		misses := 2
+		hideMarker := func(b []byte) []byte {
+			if misses == 0 || !bytes.Contains(b, []byte(markerPrefix)) {
+				return b
+			}
+			misses--
+			return bytes.ReplaceAll(b, []byte("marker"), []byte("hidden"))
 		}
-		misses--
-		return bytes.ReplaceAll(b, []byte("marker"), []byte("hidden"))
-	}
-	source := NewConn(rewritingLink{serveStore(t, records).nc, hideMarker}, "follower", testutil.Timeout)
-	job := Job{Source: source, Target: serveStore(t, records), MaxSourceLag: testutil.Timeout}
-	execute(t, job.Source, "SET login x")
-	expectError(t, "the same cluster", job.Copy)
+		source := NewConn(rewritingLink{serveStore(t, records).nc, hideMarker}, "follower", testutil.Timeout)
+		job := Job{Source: source, Target: serveStore(t, records), MaxSourceLag: testutil.Timeout}
+		execute(t, job.Source, "SET login x")
+		expectError(t, "the same cluster", job.Copy)
+	})
 }
 
 func TestUsersWhoCannotUseTheMarkerCopyWithAWarning(t *testing.T) {
@@ -58,7 +61,7 @@ func TestUsersWhoCannotUseTheMarkerCopyWithAWarning(t *testing.T) {
 		"target's keys":      {unrestricted, noMarker, "the same cluster, because distcache refused DEL"},
 		"target without DEL": {unrestricted, forbidCommands("DEL"), "the same cluster, because distcache refused DEL"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			job := Job{Source: startDistcache(t), Target: startDistcache(t)}
 			execute(t, job.Source, "DC.SET login 0 x 1")
 			job.Source = restricted(job.Source, test.source)
