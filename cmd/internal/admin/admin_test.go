@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -83,9 +84,7 @@ func serve(t *testing.T, node Node, network string) (*Server, *Client) {
 	s := NewServer(node, slog.New(slog.NewTextHandler(io.Discard, nil)))
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
-	client := NewClient(func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, l.Addr().String())
-	})
+	client := NewClient(testutil.At(t, l).Dial)
 	t.Cleanup(func() {
 		client.Close()
 		ctx, cancel := context.WithCancel(context.Background())
@@ -101,18 +100,20 @@ func serve(t *testing.T, node Node, network string) (*Server, *Client) {
 }
 
 func TestReading(t *testing.T) {
-	for _, network := range []string{"unix", "tcp"} {
-		node := newFake()
-		_, client := serve(t, node, network)
-		status, err := client.Status(t.Context())
-		if err != nil || !reflect.DeepEqual(status, node.status) {
-			t.Errorf("%s: status is %+v, %v", network, status, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, network := range []string{"unix", "tcp"} {
+			node := newFake()
+			_, client := serve(t, node, network)
+			status, err := client.Status(t.Context())
+			if err != nil || !reflect.DeepEqual(status, node.status) {
+				t.Errorf("%s: status is %+v, %v", network, status, err)
+			}
+			members, err := client.Members(t.Context())
+			if err != nil || !reflect.DeepEqual(members, node.members) {
+				t.Errorf("%s: members are %+v, %v", network, members, err)
+			}
 		}
-		members, err := client.Members(t.Context())
-		if err != nil || !reflect.DeepEqual(members, node.members) {
-			t.Errorf("%s: members are %+v, %v", network, members, err)
-		}
-	}
+	})
 }
 
 // changes lists the Client methods that change a node or its cluster. Each entry also has the text that fakeNode should
@@ -141,67 +142,76 @@ func compactCall(ctx context.Context, c *Client) error {
 }
 
 func TestChanges(t *testing.T) {
-	node := newFake()
-	_, client := serve(t, node, "unix")
-	for _, change := range changes {
-		if err := change.call(t.Context(), client); err != nil {
-			t.Errorf("%s: %v", change.note, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		_, client := serve(t, node, "unix")
+		for _, change := range changes {
+			if err := change.call(t.Context(), client); err != nil {
+				t.Errorf("%s: %v", change.note, err)
+			}
+			if got := <-node.calls; got != change.note {
+				t.Errorf("the node received the call %s, want %s", got, change.note)
+			}
 		}
-		if got := <-node.calls; got != change.note {
-			t.Errorf("the node received the call %s, want %s", got, change.note)
-		}
-	}
+	})
 }
 
 func TestChangesAreRefusedOverTCP(t *testing.T) {
-	node := newFake()
-	_, client := serve(t, node, "tcp")
-	for _, change := range changes {
-		wantError(t, change.call(t.Context(), client), http.StatusForbidden, "needs the admin socket")
-	}
-	if len(node.calls) > 0 {
-		t.Errorf("the node received the call %s", <-node.calls)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		_, client := serve(t, node, "tcp")
+		for _, change := range changes {
+			wantError(t, change.call(t.Context(), client), http.StatusForbidden, "needs the admin socket")
+		}
+		if len(node.calls) > 0 {
+			t.Errorf("the node received the call %s", <-node.calls)
+		}
+	})
 }
 
 // TestRemoveRunningNode checks that removing a running node is refused unless force is set, with a hint to use
 // "dc_admin leave" instead.
 func TestRemoveRunningNode(t *testing.T) {
-	node := newFake()
-	_, client := serve(t, node, "unix")
-	err := client.RemoveNode(t.Context(), "n1", false)
-	wantError(t, err, http.StatusConflict, "n1 is still running, in the state leader")
-	var e *Error
-	const hint = `Run "dc_admin leave" on n1 itself.`
-	if errors.As(err, &e) && e.Hint != hint || len(node.calls) > 0 {
-		t.Errorf("got %+v, %d calls", e, len(node.calls))
-	}
-	for name, force := range map[string]bool{"n1": true, "n2": false, "n9": false} {
-		if err := client.RemoveNode(t.Context(), name, force); err != nil {
-			t.Errorf("%s: %v", name, err)
-		} else if got := <-node.calls; got != fmt.Sprintf("remove %q", name) {
-			t.Errorf("%s: the node received the call %s", name, got)
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		_, client := serve(t, node, "unix")
+		err := client.RemoveNode(t.Context(), "n1", false)
+		wantError(t, err, http.StatusConflict, "n1 is still running, in the state leader")
+		var e *Error
+		const hint = `Run "dc_admin leave" on n1 itself.`
+		if errors.As(err, &e) && e.Hint != hint || len(node.calls) > 0 {
+			t.Errorf("got %+v, %d calls", e, len(node.calls))
 		}
-	}
+		for name, force := range map[string]bool{"n1": true, "n2": false, "n9": false} {
+			if err := client.RemoveNode(t.Context(), name, force); err != nil {
+				t.Errorf("%s: %v", name, err)
+			} else if got := <-node.calls; got != fmt.Sprintf("remove %q", name) {
+				t.Errorf("%s: the node received the call %s", name, got)
+			}
+		}
+	})
 }
 
 func TestMemory(t *testing.T) {
-	_, client := serve(t, Memory{
-		Name: "n1", Limit: 10, Sessions: func() int { return 4 }, Version: "1", Started: time.Now().Add(-time.Minute),
-	}, "unix")
-	status, err := client.Status(t.Context())
-	up := status.Uptime
-	status.Uptime = 0
-	want := raftstore.Status{Node: "n1", Role: RoleMemory, Sessions: 4, Limit: 10}
-	want.Version = "1"
-	if err != nil || status != want || up < 60 || up > 3600 {
-		t.Errorf("status is %+v, up %d s, %v", status, up, err)
-	}
-	_, err = client.Members(t.Context())
-	wantError(t, err, http.StatusConflict, "in memory only")
-	for _, change := range changes {
-		wantError(t, change.call(t.Context(), client), http.StatusConflict, "in memory only")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		_, client := serve(t, Memory{
+			Name: "n1", Limit: 10, Sessions: func() int { return 4 }, Version: "1",
+			Started: time.Now().Add(-time.Minute),
+		}, "unix")
+		status, err := client.Status(t.Context())
+		up := status.Uptime
+		status.Uptime = 0
+		want := raftstore.Status{Node: "n1", Role: RoleMemory, Sessions: 4, Limit: 10}
+		want.Version = "1"
+		if err != nil || status != want || up != 60 {
+			t.Errorf("status is %+v, up %d s, %v", status, up, err)
+		}
+		_, err = client.Members(t.Context())
+		wantError(t, err, http.StatusConflict, "in memory only")
+		for _, change := range changes {
+			wantError(t, change.call(t.Context(), client), http.StatusConflict, "in memory only")
+		}
+	})
 }
 
 func wantError(t *testing.T, err error, code int, part string) {
@@ -218,157 +228,174 @@ func (hintedError) Error() string { return "this node has sessions of its own" }
 func (hintedError) Hint() string  { return "Discard them." }
 
 func TestErrorsOfTheNode(t *testing.T) {
-	tests := []struct {
-		err     error
-		code    int
-		message string
-		hint    string
-	}{
-		{fmt.Errorf("join: %w", hintedError{}), http.StatusConflict, "join: this node has sessions of its own",
-			"Discard them."},
-		{errors.New("refused"), http.StatusConflict, "refused", ""},
-		{raftstore.ErrNoLeader, http.StatusServiceUnavailable,
-			"the cluster has no leader",
-			"Changes need a leader, and electing one needs a majority of the voters. Start the voters that are down, " +
-				"or check the network between them."},
-		{fmt.Errorf("waiting: %w", context.DeadlineExceeded), http.StatusGatewayTimeout,
-			"waiting: context deadline exceeded",
-			"The request may or may not have taken effect; \"dc_admin members\" shows the current state."},
-	}
-	for _, test := range tests {
-		node := newFake()
-		node.err = test.err
-		_, client := serve(t, node, "unix")
-		var e *Error
-		if err := client.Leave(t.Context()); !errors.As(err, &e) {
-			t.Errorf("got %v", err)
-		} else if want := (Error{Code: test.code, Message: test.message, Hint: test.hint}); *e != want {
-			t.Errorf("got %+v, want %+v", *e, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		tests := []struct {
+			err     error
+			code    int
+			message string
+			hint    string
+		}{
+			{fmt.Errorf("join: %w", hintedError{}), http.StatusConflict, "join: this node has sessions of its own",
+				"Discard them."},
+			{errors.New("refused"), http.StatusConflict, "refused", ""},
+			{raftstore.ErrNoLeader, http.StatusServiceUnavailable,
+				"the cluster has no leader",
+				"Changes need a leader, and electing one needs a majority of the voters. Start the voters that are " +
+					"down, or check the network between them."},
+			{fmt.Errorf("waiting: %w", context.DeadlineExceeded), http.StatusGatewayTimeout,
+				"waiting: context deadline exceeded",
+				"The request may or may not have taken effect; \"dc_admin members\" shows the current state."},
 		}
-	}
+		for _, test := range tests {
+			node := newFake()
+			node.err = test.err
+			_, client := serve(t, node, "unix")
+			var e *Error
+			if err := client.Leave(t.Context()); !errors.As(err, &e) {
+				t.Errorf("got %v", err)
+			} else if want := (Error{Code: test.code, Message: test.message, Hint: test.hint}); *e != want {
+				t.Errorf("got %+v, want %+v", *e, want)
+			}
+		}
+	})
 }
 
 func TestUndecryptableIsNotBlamedOnTheLeader(t *testing.T) {
-	node := newFake()
-	node.err = wire.Disconnected
-	node.status.Leader, node.status.Undecryptable, node.status.SealTrouble = "n1", 1, "a key ring is missing"
-	_, client := serve(t, node, "unix")
-	var e *Error
-	if err := client.Leave(t.Context()); !errors.As(err, &e) || strings.Contains(e.Message, "leader") ||
-		e.Hint != "a key ring is missing." {
-		t.Errorf("got %+v", e)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.err = wire.Disconnected
+		node.status.Leader, node.status.Undecryptable, node.status.SealTrouble = "n1", 1, "a key ring is missing"
+		_, client := serve(t, node, "unix")
+		var e *Error
+		if err := client.Leave(t.Context()); !errors.As(err, &e) || strings.Contains(e.Message, "leader") ||
+			e.Hint != "a key ring is missing." {
+			t.Errorf("got %+v", e)
+		}
+	})
 }
 
 func TestUnresponsiveLeaderIsNamed(t *testing.T) {
-	node := newFake()
-	node.err, node.status.Leader = wire.Disconnected, "n2"
-	_, client := serve(t, node, "unix")
-	wantError(t, client.Leave(t.Context()), http.StatusServiceUnavailable, "the leader, n2, did not respond")
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.err, node.status.Leader = wire.Disconnected, "n2"
+		_, client := serve(t, node, "unix")
+		wantError(t, client.Leave(t.Context()), http.StatusServiceUnavailable, "the leader, n2, did not respond")
+	})
 }
 
 func TestOneChangeAtATime(t *testing.T) {
-	node := newFake()
-	node.block = make(chan struct{})
-	_, client := serve(t, node, "unix")
-	first := make(chan error, 1)
-	go func() { first <- client.Leave(context.Background()) }()
-	<-node.calls
-	wantError(t, client.RemoveNode(t.Context(), "n2", false), http.StatusConflict, "another change")
-	close(node.block)
-	testutil.OK(t, <-first)
-	testutil.OK(t, client.RemoveNode(t.Context(), "n2", false))
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.block = make(chan struct{})
+		_, client := serve(t, node, "unix")
+		first := make(chan error, 1)
+		go func() { first <- client.Leave(context.Background()) }()
+		<-node.calls
+		wantError(t, client.RemoveNode(t.Context(), "n2", false), http.StatusConflict, "another change")
+		close(node.block)
+		testutil.OK(t, <-first)
+		testutil.OK(t, client.RemoveNode(t.Context(), "n2", false))
+	})
 }
 
 func TestShutdownAbortsChange(t *testing.T) {
-	node := newFake()
-	node.block = make(chan struct{}) // The channel is never closed, so the node blocks until the request is canceled.
-	s, client := serve(t, node, "unix")
-	first := make(chan error, 1)
-	go func() { first <- client.Leave(context.Background()) }()
-	<-node.calls
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	testutil.OK(t, s.Shutdown(ctx))
-	if err := <-first; err == nil {
-		t.Error("the change succeeded, want an error")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.block = make(chan struct{}) // The node blocks until the request is canceled.
+		s, client := serve(t, node, "unix")
+		first := make(chan error, 1)
+		go func() { first <- client.Leave(context.Background()) }()
+		<-node.calls
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		testutil.OK(t, s.Shutdown(ctx))
+		if err := <-first; err == nil {
+			t.Error("the change succeeded, want an error")
+		}
+	})
 }
 
 // TestShutdownCancelsCompact checks that Shutdown cancels a compaction instead of waiting for it, which could take an
 // hour.
 func TestShutdownCancelsCompact(t *testing.T) {
-	node := newFake()
-	node.block = make(chan struct{}) // The channel is never closed, so the node blocks until the request is canceled.
-	s, client := serve(t, node, "unix")
-	first := make(chan error, 1)
-	go func() { first <- compactCall(context.Background(), client) }()
-	<-node.calls
-	testutil.OK(t, s.Shutdown(context.Background()))
-	wantError(t, <-first, http.StatusServiceUnavailable, "this node is stopping")
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.block = make(chan struct{}) // The node blocks until the request is canceled.
+		s, client := serve(t, node, "unix")
+		first := make(chan error, 1)
+		go func() { first <- compactCall(context.Background(), client) }()
+		<-node.calls
+		testutil.OK(t, s.Shutdown(context.Background()))
+		wantError(t, <-first, http.StatusServiceUnavailable, "this node is stopping")
+	})
 }
 
 func TestShutdownLetsAChangeFinish(t *testing.T) {
-	node := newFake()
-	node.block = make(chan struct{})
-	s, client := serve(t, node, "unix")
-	first, stopped := make(chan error, 1), make(chan error, 1)
-	go func() { first <- client.Leave(context.Background()) }()
-	<-node.calls
-	go func() { stopped <- s.Shutdown(context.Background()) }()
-	close(node.block)
-	testutil.OK(t, <-first)
-	testutil.OK(t, <-stopped)
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.block = make(chan struct{})
+		s, client := serve(t, node, "unix")
+		first, stopped := make(chan error, 1), make(chan error, 1)
+		go func() { first <- client.Leave(context.Background()) }()
+		<-node.calls
+		go func() { stopped <- s.Shutdown(context.Background()) }()
+		synctest.Wait()
+		close(node.block)
+		testutil.OK(t, <-first)
+		testutil.OK(t, <-stopped)
+	})
 }
 
 func TestBadRequests(t *testing.T) {
-	node := newFake()
-	_, client := serve(t, node, "unix")
-	tests := []struct {
-		method, path, body string
-		code               int
-	}{
-		{"POST", "/v1/join", `{"peers":`, http.StatusBadRequest},
-		{"POST", "/v1/join", `{"peers":[]}`, http.StatusBadRequest},
-		{"POST", "/v1/join", `{"peers":["a:1"],"force":true}`, http.StatusBadRequest},
-		{"POST", "/v1/join", `{"peers":["a:1"]} {}`, http.StatusBadRequest},
-		{"POST", "/v1/join", `{"peers":["` + strings.Repeat("x", maxBody) + `"]}`, http.StatusRequestEntityTooLarge},
-		{"POST", "/v1/remove", `{}`, http.StatusBadRequest},
-		{"POST", "/v1/leave", ``, http.StatusBadRequest},
-		{"GET", "/v1/leave", ``, http.StatusMethodNotAllowed},
-		{"POST", "/v1/status", `{}`, http.StatusMethodNotAllowed},
-		{"GET", "/v1/statusx", ``, http.StatusNotFound},
-		{"GET", "/v1/status/", ``, http.StatusNotFound},
-	}
-	for _, test := range tests {
-		req, err := http.NewRequestWithContext(t.Context(), test.method, "http://admin"+test.path,
-			strings.NewReader(test.body))
-		testutil.OK(t, err)
-		resp, err := client.http.Do(req)
-		testutil.OK(t, err)
-		resp.Body.Close()
-		if resp.StatusCode != test.code {
-			t.Errorf("%s %s %.40s: %d, want %d", test.method, test.path, test.body, resp.StatusCode, test.code)
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		_, client := serve(t, node, "unix")
+		tests := []struct {
+			method, path, body string
+			code               int
+		}{
+			{"POST", "/v1/join", `{"peers":`, http.StatusBadRequest},
+			{"POST", "/v1/join", `{"peers":[]}`, http.StatusBadRequest},
+			{"POST", "/v1/join", `{"peers":["a:1"],"force":true}`, http.StatusBadRequest},
+			{"POST", "/v1/join", `{"peers":["a:1"]} {}`, http.StatusBadRequest},
+			{"POST", "/v1/join", `{"peers":["` + strings.Repeat("x", maxBody) + `"]}`,
+				http.StatusRequestEntityTooLarge},
+			{"POST", "/v1/remove", `{}`, http.StatusBadRequest},
+			{"POST", "/v1/leave", ``, http.StatusBadRequest},
+			{"GET", "/v1/leave", ``, http.StatusMethodNotAllowed},
+			{"POST", "/v1/status", `{}`, http.StatusMethodNotAllowed},
+			{"GET", "/v1/statusx", ``, http.StatusNotFound},
+			{"GET", "/v1/status/", ``, http.StatusNotFound},
 		}
-	}
-	if len(node.calls) > 0 {
-		t.Errorf("the node received the call %s", <-node.calls)
-	}
+		for _, test := range tests {
+			req, err := http.NewRequestWithContext(t.Context(), test.method, "http://admin"+test.path,
+				strings.NewReader(test.body))
+			testutil.OK(t, err)
+			resp, err := client.http.Do(req)
+			testutil.OK(t, err)
+			resp.Body.Close()
+			if resp.StatusCode != test.code {
+				t.Errorf("%s %s %.40s: %d, want %d", test.method, test.path, test.body, resp.StatusCode, test.code)
+			}
+		}
+		if len(node.calls) > 0 {
+			t.Errorf("the node received the call %s", <-node.calls)
+		}
+	})
 }
 
 func TestOtherRoutes(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	testutil.OK(t, err)
-	s := NewServer(newFake(), slog.New(slog.NewTextHandler(io.Discard, nil)))
-	s.Handle("GET /healthz", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "well") }))
-	go s.Serve(l)
-	defer s.Shutdown(t.Context())
-	resp, err := http.Get("http://" + l.Addr().String() + "/healthz")
-	testutil.OK(t, err)
-	defer resp.Body.Close()
-	if b, _ := io.ReadAll(resp.Body); string(b) != "well" {
-		t.Errorf("got %q", b)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		l := testutil.Listen(t, "tcp")
+		s := NewServer(newFake(), slog.New(slog.DiscardHandler))
+		well := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "well") }
+		s.Handle("GET /healthz", http.HandlerFunc(well))
+		go s.Serve(l)
+		defer s.Shutdown(t.Context())
+		if _, body := testutil.Page(t, "tcp", l.Addr().String(), "/healthz"); body != "well" {
+			t.Errorf("got %q", body)
+		}
+	})
 }
 
 func TestClientWithoutServer(t *testing.T) {
@@ -381,40 +408,44 @@ func TestClientWithoutServer(t *testing.T) {
 }
 
 func TestClientOfAnotherService(t *testing.T) {
-	answers := []string{
-		"",
-		"220 mail ready\r\n",
-		"HTTP/1.1 404 Not Found\r\nContent-Length: 4\r\n\r\nlost",
-		"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nwell",
-	}
-	for _, answer := range answers {
-		client := NewClient(func(context.Context) (net.Conn, error) {
-			ours, theirs := net.Pipe()
-			go func() {
-				buf := make([]byte, 4096)
-				_, _ = theirs.Read(buf)
-				_, _ = io.WriteString(theirs, answer)
-				theirs.Close()
-			}()
-			return ours, nil
-		})
-		if _, err := client.Status(t.Context()); !errors.Is(err, ErrNotAdmin) || errors.Is(err, ErrUnreachable) {
-			t.Errorf("%q: got %v", answer, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		answers := []string{
+			"",
+			"220 mail ready\r\n",
+			"HTTP/1.1 404 Not Found\r\nContent-Length: 4\r\n\r\nlost",
+			"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nwell",
 		}
-	}
+		for _, answer := range answers {
+			client := NewClient(func(context.Context) (net.Conn, error) {
+				ours, theirs := net.Pipe()
+				go func() {
+					buf := make([]byte, 4096)
+					_, _ = theirs.Read(buf)
+					_, _ = io.WriteString(theirs, answer)
+					theirs.Close()
+				}()
+				return ours, nil
+			})
+			if _, err := client.Status(t.Context()); !errors.Is(err, ErrNotAdmin) || errors.Is(err, ErrUnreachable) {
+				t.Errorf("%q: got %v", answer, err)
+			}
+		}
+	})
 }
 
 func TestClientCanceled(t *testing.T) {
-	node := newFake()
-	node.block = make(chan struct{})
-	defer close(node.block)
-	_, client := serve(t, node, "unix")
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		<-node.calls
-		cancel()
-	}()
-	if err := client.Leave(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, ErrNotAdmin) {
-		t.Errorf("got %v", err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		node := newFake()
+		node.block = make(chan struct{})
+		defer close(node.block)
+		_, client := serve(t, node, "unix")
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-node.calls
+			cancel()
+		}()
+		if err := client.Leave(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, ErrNotAdmin) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"context"
 	"errors"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -16,29 +14,29 @@ import (
 // TestClientWithOlderNode checks that, if a node does not know a route or a request field, the client's error names the
 // node's version and suggests an upgrade.
 func TestClientWithOlderNode(t *testing.T) {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
-		respond(w, raftstore.Status{Node: "n1", Role: raftstore.RoleLeader,
-			Process: raftstore.Process{Version: "6861b53"}})
-	})
-	mux.HandleFunc("POST /v1/grant", func(w http.ResponseWriter, _ *http.Request) {
-		httpd.WriteJSON(w, http.StatusBadRequest,
-			&Error{Message: `invalid JSON request: json: unknown field "name"`})
-	})
-	l := testutil.Listen(t, "tcp")
-	server := &http.Server{Handler: mux}
-	go server.Serve(l) // stopped by the deferred Close
-	defer server.Close()
-	client := NewClient(func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
-	})
-	defer client.Close()
-	_, err := client.Compact(t.Context())
-	for what, err := range map[string]error{"compact": err, "name": client.Grant(t.Context(), "n9")} {
-		var said *Error
-		if !errors.As(err, &said) || said.Message != `n1 runs 6861b53, which does not support "`+what+`"` ||
-			!strings.Contains(said.Hint, "Upgrade the node") {
-			t.Errorf("%s: %v", what, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		mux := http.NewServeMux()
+		mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
+			respond(w, raftstore.Status{Node: "n1", Role: raftstore.RoleLeader,
+				Process: raftstore.Process{Version: "6861b53"}})
+		})
+		mux.HandleFunc("POST /v1/grant", func(w http.ResponseWriter, _ *http.Request) {
+			httpd.WriteJSON(w, http.StatusBadRequest,
+				&Error{Message: `invalid JSON request: json: unknown field "name"`})
+		})
+		l := testutil.Listen(t, "tcp")
+		server := &http.Server{Handler: mux}
+		go server.Serve(l) // stopped by the deferred Close
+		defer server.Close()
+		client := NewClient(testutil.At(t, l).Dial)
+		defer client.Close()
+		_, err := client.Compact(t.Context())
+		for what, err := range map[string]error{"compact": err, "name": client.Grant(t.Context(), "n9")} {
+			var said *Error
+			if !errors.As(err, &said) || said.Message != `n1 runs 6861b53, which does not support "`+what+`"` ||
+				!strings.Contains(said.Hint, "Upgrade the node") {
+				t.Errorf("%s: %v", what, err)
+			}
 		}
-	}
+	})
 }

@@ -196,13 +196,15 @@ func TestSlowestRequests(t *testing.T) {
 // TestOverviewOfMemory checks that an in-memory server, which has no cluster, also provides the overview that the web
 // page needs.
 func TestOverviewOfMemory(t *testing.T) {
-	recent := &loadstats.Recent{Memory: 1 << 20}
-	node := Memory{Name: "n1", Sessions: func() int { return 7 }, Started: time.Now(),
-		Recent: func() *loadstats.Recent { return recent }}
-	_, c := serve(t, node, "unix")
-	o, err := c.Overview(t.Context())
-	testutil.OK(t, err)
-	if len(o.Problems) != 0 || len(o.Members) != 1 || o.Members[0].Sessions != 7 || o.Members[0].Recent == nil {
-		t.Errorf("got %+v", o)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		recent := &loadstats.Recent{Memory: 1 << 20}
+		node := Memory{Name: "n1", Sessions: func() int { return 7 }, Started: time.Now(),
+			Recent: func() *loadstats.Recent { return recent }}
+		_, c := serve(t, node, "unix")
+		o, err := c.Overview(t.Context())
+		testutil.OK(t, err)
+		if len(o.Problems) != 0 || len(o.Members) != 1 || o.Members[0].Sessions != 7 || o.Members[0].Recent == nil {
+			t.Errorf("got %+v", o)
+		}
+	})
 }

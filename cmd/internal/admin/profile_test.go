@@ -14,7 +14,7 @@ import (
 	"runtime/pprof"
 	"sync/atomic"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/internalkey"
@@ -97,7 +97,7 @@ func TestProfileOverTLSInADeadlock(t *testing.T) {
 			r := profileRequest("goroutine", tlsconf.Admin)
 			wantResponse(t, s, r, want)
 			deadlocked.Store(true)
-			time.Sleep(2 * access.Lease)
+			synctest.Sleep(2 * access.Lease)
 			wantResponse(t, s, r, want)
 		})
 	}

@@ -27,13 +27,13 @@ func TestFailuresAreRemembered(t *testing.T) {
 			var recorder FailureRecorder
 			for range c.seconds {
 				recorder.Record(tracker, &load)
-				time.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 			}
-			time.Sleep(symptom.Window - time.Minute)
+			synctest.Sleep(symptom.Window - time.Minute)
 			if got := tracker.List(); len(got) != c.want {
 				t.Errorf("%s: the symptoms are %q", name, got)
 			}
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			if got := tracker.List(); len(got) != 0 {
 				t.Errorf("%s: the symptoms %q remain", name, got)
 			}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -60,7 +59,7 @@ func TestStoreHistory(t *testing.T) {
 			node.status = raftstore.Status{Sessions: 9, Records: keys, Reason: step.reason,
 				Databases: &raftstore.Databases{{Refused: step.refused}}}
 			r.add(clusterSample{store: sampleStore(node, nil)})
-			time.Sleep(historyStep)
+			synctest.Sleep(historyStep)
 		}
 		for name, want := range map[string]string{
 			"keys":                      "[0,1,null,3,4]",
@@ -92,7 +91,7 @@ func TestFollowerChartsTheLeadersRefusals(t *testing.T) {
 		for _, refused := range [][2]int{{1000, 0}, {1050, 0}, {down, 10}, {1050, 20}, {0, 25}} {
 			node.members = []raftstore.Member{member("n1", refused[0]), member("n2", refused[1]), member("n3", 0)}
 			s.recorder.add(s.sample(t.Context()))
-			time.Sleep(historyStep)
+			synctest.Sleep(historyStep)
 		}
 		got, err := json.Marshal(s.recorder.history().Store["refused_writes_per_second"])
 		testutil.OK(t, err)
