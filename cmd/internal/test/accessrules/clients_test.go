@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
@@ -79,7 +80,7 @@ func TestNodeWithoutALeaderServesNoAdministrator(t *testing.T) {
 				n.Restart()
 				n.Isolate()
 			}
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			api := admin.NewServer(admin.Memory{Name: "n", Sessions: func() int { return 0 }}, testsite.Warnings(s.Log))
 			api.HandleAccess(n.AccessGuard(), nil)
 			api.Handle("GET /metrics", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -59,6 +59,7 @@ func dialTLS(t *testing.T, address string, config *tls.Config) (fronttest.RedisC
 }
 
 func TestPasswordCommand(t *testing.T) {
+	testutil.Large(t)
 	at, dir := freeAddress(t), t.TempDir()
 	n := startRealNode(t, "-redis-auth", "TLS:"+at)
 	file := filepath.Join(dir, "shop.pw")
@@ -111,6 +112,7 @@ func TestPasswordCommand(t *testing.T) {
 
 // TestCertificateOfThePasswordPort checks that an expired certificate does not prevent the start, and is replaced.
 func TestCertificateOfThePasswordPort(t *testing.T) {
+	testutil.Large(t)
 	at, dir := freeAddress(t), t.TempDir()
 	expired := writeOrdinaryCertificate(t, dir, time.Now().Add(-time.Hour))
 	n := startRealNode(t, "-redis-auth", "TLS:"+at, "-redis-auth-cert", filepath.Join(dir, "cert.pem"),
@@ -131,6 +133,7 @@ func TestCertificateOfThePasswordPort(t *testing.T) {
 }
 
 func TestStandaloneTLSWithAnOrdinaryCertificate(t *testing.T) {
+	testutil.Large(t)
 	at, dir := freeAddress(t), testutil.ShortDir(t)
 	config := writeOrdinaryCertificate(t, dir, time.Now().Add(80*24*time.Hour))
 	testutil.OK(t, os.WriteFile(filepath.Join(dir, "password"), []byte("sesame\n"), 0o600))

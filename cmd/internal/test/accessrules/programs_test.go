@@ -3,6 +3,7 @@ package accessrules
 import (
 	"crypto/tls"
 	"errors"
+	"flag"
 	"io"
 	"log/slog"
 	"net"
@@ -28,7 +29,11 @@ const secret = "hush"
 var bin string
 
 func TestMain(m *testing.M) {
+	flag.Parse()
 	testutil.Around(m, func(dir string) (err error) {
+		if testing.Short() { // Only large tests run the programs.
+			return nil
+		}
 		bin, err = testutil.Programs(dir, "dc_server", "dc_client", "dc_admin")
 		return err
 	}, func() {})
@@ -43,7 +48,9 @@ type realNode struct {
 	admin, plainAdmin     string
 }
 
+// startRealNode starts a realNode, and makes t a large and parallel test.
 func startRealNode(t *testing.T, flags ...string) *realNode {
+	testutil.Large(t)
 	t.Parallel()
 	dir := testutil.ShortDir(t)
 	at, err := procs.FreeAddresses(5)
@@ -228,6 +235,7 @@ func TestAccessCommand(t *testing.T) {
 }
 
 func TestListenerNameIsChecked(t *testing.T) {
+	testutil.Large(t)
 	for value, want := range map[string]string{
 		"IP:127.0.0.1:9=a": "not the address of a client listener", "a,b": "has the names a and b", "a*": "a name has",
 	} {
