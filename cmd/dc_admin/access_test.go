@@ -112,11 +112,11 @@ func (s *accessSite) wantLogin(name, file string) {
 func TestAccessAllowAndList(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startAccessSite(t)
-		s.Allow("old-proxy", access.Rule{Write: access.Grant{Databases: []int{9}}, CheckPasswords: true})
 		s.Store("k", 1, 2, 3)
 		s.record("allow shop -db 1,4 -private-channels -channels news:",
-			"allow shop -db 1,4,5 -private-channels",
-			"allow blog -db 2,4 -read-db 1",
+			"allow shop -db 1,4,5 -private-channels")
+		s.Allow("old-proxy", access.Rule{Write: access.Grant{Databases: []int{9}}, CheckPasswords: true})
+		s.record("allow blog -db 2,4 -read-db 1",
 			"allow blog -db 1,2,4",
 			"allow proxy1 -sessions -serves shop,blog-*",
 			"allow proxy1 -serves shop -all",

@@ -18,9 +18,8 @@ import (
 //  2. A leader transfers its leadership if it waits only for followers that cannot reach it. After "kubectl delete pod
 //     --force", the node keeps running without its host name, so those followers would never become ready.
 
-// dnsCacheTime is the 30 s for which Kubernetes' name servers cache an address, plus a margin. It is a variable for
-// tests.
-var dnsCacheTime = 35 * time.Second
+// dnsCacheTime is the 30 s for which Kubernetes' name servers cache an address, plus a margin.
+const dnsCacheTime = 35 * time.Second
 
 // transferRetryInterval is the minimum time between attempts to transfer the leadership, because each delays writes.
 const transferRetryInterval = 15 * time.Second

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
@@ -49,7 +50,7 @@ func TestStopHookOutlastsACrashLoop(t *testing.T) {
 			{dnsCacheTime / 2, "1 down ready", true},
 			{0, "1 ready-new ready", false},
 		} {
-			time.Sleep(poll.after)
+			synctest.Sleep(poll.after)
 			verdict := hook.step(t.Context(), "n1", membersIn(poll.states))
 			if waits := verdict.obstacle != ""; waits != poll.wantWait {
 				t.Errorf("poll %d: got the obstacle %q, want waiting: %v", i, verdict.obstacle, poll.wantWait)
@@ -79,7 +80,7 @@ func TestStopHookTransfersOnlyInADeadlock(t *testing.T) {
 			}}
 			for range 2 * transferRetryInterval / stopPollInterval {
 				hook.step(t.Context(), "n1", membersIn(states))
-				time.Sleep(stopPollInterval)
+				synctest.Sleep(stopPollInterval)
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("%q: got transfers to %q, want %q", states, got, want)
@@ -103,6 +104,7 @@ func (n networkWithout) Dial(ctx context.Context, address string) (net.Conn, err
 
 // TestStopHookEndsOnAnUnreachableLeader uses real nodes, so it also checks that cutOffSuffix matches their message.
 func TestStopHookEndsOnAnUnreachableLeader(t *testing.T) {
+	testutil.Large(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3)
 		leader, follower := c.Leader(), c.Followers()[0]
@@ -118,7 +120,7 @@ func TestStopHookEndsOnAnUnreachableLeader(t *testing.T) {
 			if hook.step(t.Context(), leader.Config.Name, members).obstacle == "" {
 				return
 			}
-			time.Sleep(stopPollInterval)
+			synctest.Sleep(stopPollInterval)
 		}
 		t.Errorf("the hook still waits; the follower reports: %v", follower.Ready())
 	})

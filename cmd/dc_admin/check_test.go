@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/monitoring/loadstats"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -45,16 +46,19 @@ func healthyNode() *fakeNode {
 }
 
 func TestEvictionWarningKeepsTheExitStatus(t *testing.T) {
-	for refusing, want := range map[string]int{"": 0, "it is full": 1} {
-		node := healthyNode()
-		node.status.Databases = &raftstore.Databases{{DB: 1, Evicted: 9}, {DB: 2, Refusing: refusing},
-			{DB: 3, Evicted: 9, Evicting: "the cause"}}
-		serve(t, node)
-		out, status := runCheck(t)
-		if !strings.Contains(out, "evicted from database 3") || strings.Contains(out, "database 1") || status != want {
-			t.Errorf("got the exit status %d, want %d and a warning for database 3:\n%s", status, want, out)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		for refusing, want := range map[string]int{"": 0, "it is full": 1} {
+			node := healthyNode()
+			node.status.Databases = &raftstore.Databases{{DB: 1, Evicted: 9}, {DB: 2, Refusing: refusing},
+				{DB: 3, Evicted: 9, Evicting: "the cause"}}
+			serve(t, node)
+			out, status := runCheck(t)
+			warns := strings.Contains(out, "evicted from database 3") && !strings.Contains(out, "database 1")
+			if !warns || status != want {
+				t.Errorf("got the exit status %d, want %d and a warning for database 3:\n%s", status, want, out)
+			}
 		}
-	}
+	})
 }
 
 func TestCheck(t *testing.T) {
@@ -109,9 +113,9 @@ func TestCheck(t *testing.T) {
 			f.members[2].CertificateTrouble = "no usage"
 		}, []string{"n3: its new certificate was refused, and the previous one is still in use: no usage"}},
 		"an expired certificate": {func(f *fakeNode) {
-			past := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+			past := time.Date(1999, 1, 2, 3, 4, 5, 0, time.UTC)
 			f.members[2].Certificate, f.members[2].Expires = "distcache://c/node/n3", &past
-		}, []string{"n3: its certificate expired on 2026-01-02"}},
+		}, []string{"n3: its certificate expired on 1999-01-02"}},
 		"a member without a leader": {func(f *fakeNode) {
 			f.members[2].Role = raftstore.RoleCandidate
 		}, []string{"n3: it has no leader"}},
@@ -147,7 +151,7 @@ func TestCheck(t *testing.T) {
 			"n3: runs version unknown, but n2 runs 1.2.3-4-gabcdef0",
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSerialBubble(t, name, func(t *testing.T) {
 			f := healthyNode()
 			try.spoil(f)
 			serve(t, f)
@@ -175,75 +179,86 @@ func TestCheck(t *testing.T) {
 
 // TestCheckMemory checks that "check" reports no problems for an in-memory server, which has no cluster.
 func TestCheckMemory(t *testing.T) {
-	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
-	if out, status := runCheck(t); out != "" || status != 0 {
-		t.Errorf("exit status %d, got %s", status, out)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
+		if out, status := runCheck(t); out != "" || status != 0 {
+			t.Errorf("exit status %d, got %s", status, out)
+		}
+	})
 }
 
 // TestCheckWaitsForAnElection checks that "dc_admin check" waits briefly for an election to finish before it reports
 // that the cluster has no leader.
 func TestCheckWaitsForAnElection(t *testing.T) {
-	f := healthyNode()
-	e := &electingNode{fakeNode: *f, next: "n3", done: true, left: 3}
-	e.status.Role = raftstore.RoleCandidate
-	serve(t, e)
-	if out, status := runCheck(t); out != "" || status != 0 {
-		t.Errorf("exit status %d, got %s", status, out)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		f := healthyNode()
+		e := &electingNode{fakeNode: *f, next: "n3", done: true, left: 3}
+		e.status.Role = raftstore.RoleCandidate
+		serve(t, e)
+		if out, status := runCheck(t); out != "" || status != 0 {
+			t.Errorf("exit status %d, got %s", status, out)
+		}
+	})
 }
 
 // TestCheckWithoutANode checks that a connection failure is reported like any other problem, both as text and as JSON.
 func TestCheckWithoutANode(t *testing.T) {
-	t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nobody/listens")
-	const want = "cannot connect: dial unix /nobody/listens: connect: no such file or directory"
-	if out, status := runCheck(t); out != want+"\n" || status != 1 {
-		t.Errorf("exit status %d, got %s", status, out)
-	}
-	out, status := runCheck(t, "-json")
-	var got struct {
-		OK       bool
-		Problems []loadstats.Problem
-	}
-	err := json.Unmarshal([]byte(out), &got)
-	if err != nil || got.OK || status != 1 ||
-		!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: admin.CheckError, Text: want}}) {
-		t.Errorf("exit status %d, %v, got %s", status, err, out)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nobody/listens")
+		const want = "cannot connect: dial unix /nobody/listens: connect: no such file or directory"
+		if out, status := runCheck(t); out != want+"\n" || status != 1 {
+			t.Errorf("exit status %d, got %s", status, out)
+		}
+		out, status := runCheck(t, "-json")
+		var got struct {
+			OK       bool
+			Problems []loadstats.Problem
+		}
+		err := json.Unmarshal([]byte(out), &got)
+		if err != nil || got.OK || status != 1 ||
+			!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: admin.CheckError, Text: want}}) {
+			t.Errorf("exit status %d, %v, got %s", status, err, out)
+		}
+	})
 }
 
 func TestCheckInterrupted(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	serve(t, healthyNode())
-	if got := errorOutput(t, run(ctx, []string{"check"}, io.Discard, io.Discard)); got != "dc_admin: interrupted\n" {
-		t.Errorf("got %s", got)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		serve(t, healthyNode())
+		got := errorOutput(t, run(ctx, []string{"check"}, io.Discard, io.Discard))
+		if got != "dc_admin: interrupted\n" {
+			t.Errorf("got %s", got)
+		}
+	})
 }
 
 // TestCheckOneProcess checks that -alive and -ready consider only the connected process, so that a container is not
 // restarted because another node is down.
 func TestCheckOneProcess(t *testing.T) {
-	f := healthyNode()
-	f.members[2].Role = raftstore.RoleUnreachable
-	serve(t, f)
-	for _, try := range []struct {
-		flag, notReady, stuck, want string
-		status                      int
-	}{
-		{flag: "-alive"},
-		{flag: "-ready"},
-		{flag: "-alive", notReady: "no leader"},
-		{flag: "-ready", notReady: "no leader", want: "not ready: no leader\n", status: 1},
-		{flag: "-alive", stuck: "a lock", want: "not alive: a lock\n", status: 1},
-	} {
-		f.notReady, f.stuck = try.notReady, try.stuck
-		if out, status := runCheck(t, try.flag); out != try.want || status != try.status {
-			t.Errorf("%+v: status %d, %q", try, status, out)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		f := healthyNode()
+		f.members[2].Role = raftstore.RoleUnreachable
+		serve(t, f)
+		for _, try := range []struct {
+			flag, notReady, stuck, want string
+			status                      int
+		}{
+			{flag: "-alive"},
+			{flag: "-ready"},
+			{flag: "-alive", notReady: "no leader"},
+			{flag: "-ready", notReady: "no leader", want: "not ready: no leader\n", status: 1},
+			{flag: "-alive", stuck: "a lock", want: "not alive: a lock\n", status: 1},
+		} {
+			f.notReady, f.stuck = try.notReady, try.stuck
+			if out, status := runCheck(t, try.flag); out != try.want || status != try.status {
+				t.Errorf("%+v: status %d, %q", try, status, out)
+			}
 		}
-	}
-	t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nonexistent/socket")
-	if out, status := runCheck(t, "-alive"); status != 1 || !strings.Contains(out, "cannot connect") {
-		t.Errorf("without a node: status %d, %q", status, out)
-	}
+		t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nonexistent/socket")
+		if out, status := runCheck(t, "-alive"); status != 1 || !strings.Contains(out, "cannot connect") {
+			t.Errorf("without a node: status %d, %q", status, out)
+		}
+	})
 }

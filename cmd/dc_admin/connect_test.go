@@ -15,28 +15,31 @@ import (
 )
 
 func TestSeveralAddresses(t *testing.T) {
-	dead, alsoDead := "UNIX:"+filepath.Join(t.TempDir(), "a"), "UNIX:"+filepath.Join(t.TempDir(), "b")
-	serve(t, &fakeNode{status: followerStatus})
-	live := os.Getenv("DC_ADMIN_CONNECT")
-	code, out, notes := runWithStatus(t, "status", "-timeout", "1h", "-connect", dead+","+live)
-	if code != 0 || !strings.Contains(out, followerStatus.Node) || notes != "dc_admin: using the node at "+live+"\n" {
-		t.Errorf("exit status %d, output %q, notes %q", code, out, notes)
-	}
-	code, _, notes = runWithStatus(t, "status", "-timeout", "1h", "-connect", dead+","+alsoDead)
-	if code != 1 || !strings.Contains(notes, dead) || !strings.Contains(notes, alsoDead) {
-		t.Errorf("without a live node: exit status %d, notes %q", code, notes)
-	}
-	// If -connect is given twice, the second value replaces the first, so this command must fail.
-	if code, _, notes = runWithStatus(t, "status", "-timeout", "1h", "-connect", live, "-connect", dead); code != 1 {
-		t.Errorf("with -connect twice: exit status %d, notes %q", code, notes)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		dead, alsoDead := "UNIX:"+filepath.Join(t.TempDir(), "a"), "UNIX:"+filepath.Join(t.TempDir(), "b")
+		serve(t, &fakeNode{status: followerStatus})
+		live := os.Getenv("DC_ADMIN_CONNECT")
+		code, out, notes := runWithStatus(t, "status", "-connect", dead+","+live)
+		notice := "dc_admin: using the node at " + live + "\n"
+		if code != 0 || !strings.Contains(out, followerStatus.Node) || notes != notice {
+			t.Errorf("exit status %d, output %q, notes %q", code, out, notes)
+		}
+		code, _, notes = runWithStatus(t, "status", "-connect", dead+","+alsoDead)
+		if code != 1 || !strings.Contains(notes, dead) || !strings.Contains(notes, alsoDead) {
+			t.Errorf("without a live node: exit status %d, notes %q", code, notes)
+		}
+		// If -connect is given twice, the second value replaces the first, so this command must fail.
+		if code, _, notes = runWithStatus(t, "status", "-connect", live, "-connect", dead); code != 1 {
+			t.Errorf("with -connect twice: exit status %d, notes %q", code, notes)
+		}
 
-	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
-	conn := connector{addresses: []wire.Address{testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT")),
-		testutil.Address(t, live)}}
-	if at, err := conn.choose(t.Context()); err != nil || at.String() != live {
-		t.Errorf("after a node that hangs: chose %v, %v", at, err)
-	}
+		serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
+		conn := connector{addresses: []wire.Address{testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT")),
+			testutil.Address(t, live)}}
+		if at, err := conn.choose(t.Context()); err != nil || at.String() != live {
+			t.Errorf("after a node that hangs: chose %v, %v", at, err)
+		}
+	})
 }
 
 func TestBestProbe(t *testing.T) {

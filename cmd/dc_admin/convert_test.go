@@ -18,7 +18,7 @@ import (
 func openTestNode(t *testing.T) (string, *raftstore.Store) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	s, err := raftstore.Open(raftstore.Config{Dir: dir, Name: "n1"})
+	s, err := raftstore.Open(raftstore.Config{Dir: dir, Name: "n1", DiskReserve: 1 << 20})
 	testutil.OK(t, err)
 	t.Cleanup(func() { s.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -28,37 +28,39 @@ func openTestNode(t *testing.T) (string, *raftstore.Store) {
 }
 
 func TestConvertLog(t *testing.T) {
-	dir, s := openTestNode(t)
-	got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
-	want := "dc_admin: data directory is in use by another process: " + dir +
-		"\nStop its dc_server first.\n"
-	if got != want {
-		t.Errorf("while it runs: %s", got)
-	}
-	s.Close()
-	// A running node appends Raft log entries by itself, so its latest index and term are stable only after Close.
-	last, term := s.Status().LastIndex, s.Status().Term
+	testutil.SerialBubble(t, func(t *testing.T) {
+		dir, s := openTestNode(t)
+		got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
+		want := "dc_admin: data directory is in use by another process: " + dir +
+			"\nStop its dc_server first.\n"
+		if got != want {
+			t.Errorf("while it runs: %s", got)
+		}
+		s.Close()
+		// A running node appends Raft log entries by itself, so its latest index and term are stable only after Close.
+		last, term := s.Status().LastIndex, s.Status().Term
 
-	for _, step := range []struct{ to, file, want string }{
-		{"wal", "wal", "The log in DIR was of kind bolt and is now of kind wal.\nCopied and compared: LAST entries, " +
-			"1 to LAST, "},
-		{"wal", "wal", "The log in DIR is of kind wal already.\n"},
-		{"bolt", "raft.db", "The log in DIR was of kind wal and is now of kind bolt.\nCopied and compared: LAST " +
-			"entries, 1 to LAST, "},
-	} {
-		got := mustRun(t, "-data", dir, "convert-log", "-to", step.to)
-		want := strings.NewReplacer("DIR", dir, "LAST", fmt.Sprint(last)).Replace(step.want)
-		if !strings.HasPrefix(got, want) {
-			t.Errorf("to %s: got\n%s", step.to, got)
+		for _, step := range []struct{ to, file, want string }{
+			{"wal", "wal", "The log in DIR was of kind bolt and is now of kind wal.\nCopied and compared: LAST " +
+				"entries, 1 to LAST, "},
+			{"wal", "wal", "The log in DIR is of kind wal already.\n"},
+			{"bolt", "raft.db", "The log in DIR was of kind wal and is now of kind bolt.\nCopied and compared: LAST " +
+				"entries, 1 to LAST, "},
+		} {
+			got := mustRun(t, "-data", dir, "convert-log", "-to", step.to)
+			want := strings.NewReplacer("DIR", dir, "LAST", fmt.Sprint(last)).Replace(step.want)
+			if !strings.HasPrefix(got, want) {
+				t.Errorf("to %s: got\n%s", step.to, got)
+			}
+			if end := fmt.Sprintf("; votes of term %d.\nStart dc_server with -raft-log %s.\n", term,
+				step.to); strings.Contains(want, "Copied") && !strings.HasSuffix(got, end) {
+				t.Errorf("to %s: got\n%s", step.to, got)
+			}
+			if _, err := os.Stat(filepath.Join(dir, step.file)); err != nil {
+				t.Error(err)
+			}
 		}
-		if end := fmt.Sprintf("; votes of term %d.\nStart dc_server with -raft-log %s.\n", term,
-			step.to); strings.Contains(want, "Copied") && !strings.HasSuffix(got, end) {
-			t.Errorf("to %s: got\n%s", step.to, got)
-		}
-		if _, err := os.Stat(filepath.Join(dir, step.file)); err != nil {
-			t.Error(err)
-		}
-	}
+	})
 }
 
 func TestConvertLogEmptyDirectory(t *testing.T) {
@@ -80,26 +82,30 @@ func TestConvertLogMissingDirectory(t *testing.T) {
 }
 
 func TestConvertLogJSON(t *testing.T) {
-	dir, s := openTestNode(t)
-	s.Close()
-	for _, want := range []string{`"from": "bolt",` + "\n  " + `"to": "wal",`,
-		`"from": "wal",` + "\n  " + `"to": "wal",` + "\n  " + `"entries": 0,`} {
-		got := mustRun(t, "-data", dir, "convert-log", "-to", "wal", "-json")
-		if !strings.Contains(got, `"ok": true`) || !strings.Contains(got, want) {
-			t.Errorf("got %s", got)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		dir, s := openTestNode(t)
+		s.Close()
+		for _, want := range []string{`"from": "bolt",` + "\n  " + `"to": "wal",`,
+			`"from": "wal",` + "\n  " + `"to": "wal",` + "\n  " + `"entries": 0,`} {
+			got := mustRun(t, "-data", dir, "convert-log", "-to", "wal", "-json")
+			if !strings.Contains(got, `"ok": true`) || !strings.Contains(got, want) {
+				t.Errorf("got %s", got)
+			}
 		}
-	}
+	})
 }
 
 func TestConvertLogCanceled(t *testing.T) {
-	dir, s := openTestNode(t)
-	s.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	got := errorOutput(t, run(ctx, []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
-	if want := "dc_admin: interrupted\nNothing is lost: the log is still of kind bolt.\n"; got != want {
-		t.Errorf("got %s", got)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		dir, s := openTestNode(t)
+		s.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		got := errorOutput(t, run(ctx, []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
+		if want := "dc_admin: interrupted\nNothing is lost: the log is still of kind bolt.\n"; got != want {
+			t.Errorf("got %s", got)
+		}
+	})
 }
 
 func TestConvertLogUsageErrors(t *testing.T) {

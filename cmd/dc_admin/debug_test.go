@@ -69,39 +69,43 @@ func wantMissingParts(t *testing.T, written, missing string, flags ...string) {
 }
 
 func TestDebug(t *testing.T) {
-	serveHandler(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path) })
-	path := filepath.Join(t.TempDir(), "report.zip")
-	mustRun(t, "debug", path)
-	wantParts(t, path, profileParts+" "+statusParts)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serveHandler(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path) })
+		path := filepath.Join(t.TempDir(), "report.zip")
+		mustRun(t, "debug", path)
+		wantParts(t, path, profileParts+" "+statusParts)
 
-	merged := openOutput(t, path, os.O_TRUNC)
-	testutil.OK(t, run(t.Context(), []string{"debug", "-", "-json"}, merged, merged)) // -json causes a warning.
-	wantParts(t, path, profileParts+" "+statusParts)
-	content, err := os.ReadFile(path)
-	if err != nil || bytes.Contains(content, []byte("-json")) || bytes.Contains(content, []byte(`"ok"`)) {
-		t.Errorf("standard output has more than the zip file: %v", err)
-	}
+		merged := openOutput(t, path, os.O_TRUNC)
+		testutil.OK(t, run(t.Context(), []string{"debug", "-", "-json"}, merged, merged)) // -json causes a warning.
+		wantParts(t, path, profileParts+" "+statusParts)
+		content, err := os.ReadFile(path)
+		if err != nil || bytes.Contains(content, []byte("-json")) || bytes.Contains(content, []byte(`"ok"`)) {
+			t.Errorf("standard output has more than the zip file: %v", err)
+		}
 
-	const usage = `"debug" takes one file, or - for standard output`
-	checkUsageErrors(t, map[string]string{"debug": usage, "debug a b": usage})
+		const usage = `"debug" takes one file, or - for standard output`
+		checkUsageErrors(t, map[string]string{"debug": usage, "debug a b": usage})
+	})
 }
 
 func TestDebugOfEarlierRelease(t *testing.T) {
-	for _, status := range []string{`{"node": "n1", "role": "leader"}`, `{"servers": []}`} {
-		serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasPrefix(r.URL.Path, "/v1/profile/") {
-				http.NotFound(w, r)
-				return
-			}
-			fmt.Fprint(w, status)
-		})
-		wantMissingParts(t, statusParts, profileParts)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		for _, status := range []string{`{"node": "n1", "role": "leader"}`, `{"servers": []}`} {
+			serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
+				if strings.HasPrefix(r.URL.Path, "/v1/profile/") {
+					http.NotFound(w, r)
+					return
+				}
+				fmt.Fprint(w, status)
+			})
+			wantMissingParts(t, statusParts, profileParts)
+		}
+	})
 }
 
 func TestFailedDebugKeepsTheEarlierFile(t *testing.T) {
 	for _, fault := range []string{"frozen", "refused", "interrupted"} {
-		t.Run(fault, func(t *testing.T) {
+		runSerialBubble(t, fault, func(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
 			var requests atomic.Int32
@@ -147,7 +151,7 @@ func TestInterruptedDebugKeepsTheProfiles(t *testing.T) {
 		{"standard output", "/v1/profile/cpu", "goroutine.pprof heap.pprof"},
 		{"standard output", "/v1/overview", profileParts + " settings.json status.json"},
 	} {
-		t.Run(c.output+c.hangs, func(t *testing.T) {
+		runSerialBubble(t, c.output+c.hangs, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "report.zip")
 			if c.output != "new file" {
 				testutil.OK(t, os.WriteFile(path, []byte("earlier"), 0o600))
@@ -166,11 +170,14 @@ func TestInterruptedDebugKeepsTheProfiles(t *testing.T) {
 }
 
 func TestDebugInterruptedBeforeAnyPartWritesNothing(t *testing.T) {
-	var stdout bytes.Buffer
-	said := errorOutput(t, run(interruptAt(t, "/v1/profile/goroutine"), []string{"debug", "-"}, &stdout, io.Discard))
-	if stdout.Len() > 0 {
-		t.Errorf("the command wrote %d bytes, and said: %s", stdout.Len(), said)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		var stdout bytes.Buffer
+		ctx := interruptAt(t, "/v1/profile/goroutine")
+		said := errorOutput(t, run(ctx, []string{"debug", "-"}, &stdout, io.Discard))
+		if stdout.Len() > 0 {
+			t.Errorf("the command wrote %d bytes, and said: %s", stdout.Len(), said)
+		}
+	})
 }
 
 // A deadlockedNode never returns its status while its context lasts.
@@ -191,14 +198,16 @@ func TestDebugOfDeadlockedNode(t *testing.T) {
 }
 
 func TestCPUProfileIsNoStall(t *testing.T) {
-	c := &call{options: &options{timeout: testutil.Timeout}}
-	serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
-		if isPaused := c.activity.paused.Load() > 0; isPaused != (r.URL.Path == "/v1/profile/cpu") {
-			t.Errorf("%s: the notices are paused: %t", r.URL.Path, isPaused)
-		}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		c := &call{options: &options{timeout: testutil.Timeout}}
+		serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			if isPaused := c.activity.paused.Load() > 0; isPaused != (r.URL.Path == "/v1/profile/cpu") {
+				t.Errorf("%s: the notices are paused: %t", r.URL.Path, isPaused)
+			}
+		})
+		c.node = admin.NewClient(testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT")).Dial)
+		defer c.node.Close()
+		_, err := c.writeDebugParts(t.Context(), io.Discard, false)
+		testutil.OK(t, err)
 	})
-	c.node = admin.NewClient(testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT")).Dial)
-	defer c.node.Close()
-	_, err := c.writeDebugParts(t.Context(), io.Discard, false)
-	testutil.OK(t, err)
 }

@@ -14,13 +14,15 @@ import (
 )
 
 func TestCheckDoesNotCallLostFilesDamaged(t *testing.T) {
-	node := healthyNode()
-	node.members[0].Damage = diskfault.FilesLost
-	serve(t, node)
-	out, status := runCheck(t, "-json")
-	if status != 1 || !strings.Contains(out, `"files-lost"`) || strings.Contains(out, "damaged") {
-		t.Errorf("status %d, %s", status, out)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		node := healthyNode()
+		node.members[0].Damage = diskfault.FilesLost
+		serve(t, node)
+		out, status := runCheck(t, "-json")
+		if status != 1 || !strings.Contains(out, `"files-lost"`) || strings.Contains(out, "damaged") {
+			t.Errorf("status %d, %s", status, out)
+		}
+	})
 }
 
 // An abortingNode is a fake node that fails before the last byte of a backup.
@@ -35,16 +37,18 @@ func (n *abortingNode) Backup(_ context.Context, w io.Writer) error {
 }
 
 func TestAbortedBackupNamesTheCause(t *testing.T) {
-	source, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", DiskReserve: 1 << 20})
-	testutil.OK(t, err)
-	defer source.Close()
-	node := new(abortingNode)
-	node.status = followerStatus
-	node.status.DiskTrouble = diskfault.Join([]string{"the disk is nearly full", diskfault.BackupAborted})
-	testutil.OK(t, source.Backup(t.Context(), &node.backup))
-	serve(t, node)
-	err = run(t.Context(), []string{"backup", "-"}, io.Discard, io.Discard)
-	if err == nil || !strings.HasSuffix(err.Error(), "it has "+diskfault.BackupAborted) {
-		t.Errorf("got %v", err)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		source, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", DiskReserve: 1 << 20})
+		testutil.OK(t, err)
+		defer source.Close()
+		node := new(abortingNode)
+		node.status = followerStatus
+		node.status.DiskTrouble = diskfault.Join([]string{"the disk is nearly full", diskfault.BackupAborted})
+		testutil.OK(t, source.Backup(t.Context(), &node.backup))
+		serve(t, node)
+		err = run(t.Context(), []string{"backup", "-"}, io.Discard, io.Discard)
+		if err == nil || !strings.HasSuffix(err.Error(), "it has "+diskfault.BackupAborted) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -57,7 +57,7 @@ func TestFlushOfDatabases(t *testing.T) {
 			return m
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSerialBubble(t, name, func(t *testing.T) {
 			remaining := withRecords(t, open(t))
 			for _, test := range []struct {
 				args, out string
@@ -77,23 +77,25 @@ func TestFlushOfDatabases(t *testing.T) {
 }
 
 func TestFlushOfDatabasesRefusesUnclearRequests(t *testing.T) {
-	s := withSessions(t, "alpha")
-	serve(t, storeNode{s})
-	remaining := withRecords(t, s)
-	for args, want := range map[string]string{
-		"flush sessions -db 1 -yes":  `-db applies only to "flush records"`,
-		"flush records -db 1":        "deletes all records of database 1: add -yes",
-		"flush records -db= -yes":    "-db",
-		"flush records -db , -yes":   "-db",
-		"flush records -db 1,x -yes": "from 0 to 63",
-		"flush records -db 64 -yes":  "from 0 to 63",
-	} {
-		code, _, notes := runWithStatus(t, strings.Fields(args)...)
-		if code != 2 || !strings.Contains(notes, want) || len(remaining()) != 4 {
-			t.Errorf("%s: exit status %d, printed %q, left %v", args, code, notes, remaining())
+	testutil.SerialBubble(t, func(t *testing.T) {
+		s := withSessions(t, "alpha")
+		serve(t, storeNode{s})
+		remaining := withRecords(t, s)
+		for args, want := range map[string]string{
+			"flush sessions -db 1 -yes":  `-db applies only to "flush records"`,
+			"flush records -db 1":        "deletes all records of database 1: add -yes",
+			"flush records -db= -yes":    "-db",
+			"flush records -db , -yes":   "-db",
+			"flush records -db 1,x -yes": "from 0 to 63",
+			"flush records -db 64 -yes":  "from 0 to 63",
+		} {
+			code, _, notes := runWithStatus(t, strings.Fields(args)...)
+			if code != 2 || !strings.Contains(notes, want) || len(remaining()) != 4 {
+				t.Errorf("%s: exit status %d, printed %q, left %v", args, code, notes, remaining())
+			}
 		}
-	}
-	testutil.OK(t, s.Have(t.Context(), []byte("alpha")))
+		testutil.OK(t, s.Have(t.Context(), []byte("alpha")))
+	})
 }
 
 // A failingFlush is a store that cannot empty database 2.
@@ -107,15 +109,17 @@ func (f failingFlush) Commit(ctx context.Context, parts []wire.Part) (uint64, er
 }
 
 func TestFlushOfDatabasesReportsAPartialResult(t *testing.T) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	serve(t, admin.Memory{Name: "n1", Sessions: m.Len, Records: failingFlush{m}})
-	remaining := withRecords(t, m)
-	code, out, notes := runWithStatus(t, "flush", "records", "-db", "1,2,3", "-yes")
-	if code != 1 || out != "" || !strings.Contains(notes, "records of database 1, but failed at database 2") {
-		t.Errorf("exit status %d, printed %q and %q", code, out, notes)
-	}
-	if left := remaining(); !slices.Equal(left, []int{0, 2, 3}) {
-		t.Errorf("the databases %v are left", left)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		serve(t, admin.Memory{Name: "n1", Sessions: m.Len, Records: failingFlush{m}})
+		remaining := withRecords(t, m)
+		code, out, notes := runWithStatus(t, "flush", "records", "-db", "1,2,3", "-yes")
+		if code != 1 || out != "" || !strings.Contains(notes, "records of database 1, but failed at database 2") {
+			t.Errorf("exit status %d, printed %q and %q", code, out, notes)
+		}
+		if left := remaining(); !slices.Equal(left, []int{0, 2, 3}) {
+			t.Errorf("the databases %v are left", left)
+		}
+	})
 }

@@ -57,7 +57,14 @@ func (f *fakeNode) recordCall(format string, args ...any) error {
 	return f.err
 }
 
-// serve starts an admin server for node on a Unix socket, and points DC_ADMIN_CONNECT at it.
+// runSerialBubble runs test as a subtest of t, in a [testutil.SerialBubble].
+func runSerialBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { testutil.SerialBubble(t, test) })
+}
+
+// serve starts an admin server for node on a Unix socket, and points DC_ADMIN_CONNECT at it. A parallel test may not
+// change the environment, so a quick test calls serve in a [testutil.SerialBubble].
 func serve(t *testing.T, node admin.Node) {
 	t.Helper()
 	l := testutil.Listen(t, "unix")

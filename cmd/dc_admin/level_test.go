@@ -27,7 +27,7 @@ func TestCheckOfLevels(t *testing.T) {
 			"n1: supports only format level 9, but the cluster writes level 10: it receives no updates until you " +
 				"upgrade it\n"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSerialBubble(t, name, func(t *testing.T) {
 			f := healthyNode()
 			for i, set := range try.members {
 				set(&f.members[i].Process)

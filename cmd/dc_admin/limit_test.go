@@ -11,43 +11,49 @@ import (
 
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
 func TestLimitNeedsACluster(t *testing.T) {
-	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
-	for _, args := range []string{"limit list", "limit 1 -keep"} {
-		err := run(t.Context(), strings.Fields(args), io.Discard, io.Discard)
-		if got := errorOutput(t, err); !strings.Contains(got, "keeps sessions in memory only") {
-			t.Errorf("%s: got %q", args, got)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
+		for _, args := range []string{"limit list", "limit 1 -keep"} {
+			err := run(t.Context(), strings.Fields(args), io.Discard, io.Discard)
+			if got := errorOutput(t, err); !strings.Contains(got, "keeps sessions in memory only") {
+				t.Errorf("%s: got %q", args, got)
+			}
 		}
-	}
+	})
 }
 
 func TestLimitListNamesTheWriters(t *testing.T) {
-	const header, first, second = " DB KEYS MAX KEYS SIZE MAX SIZE POLICY EVICTED", " 1 5 - 9 B - refuse 0",
-		" 2 1 - 1 B - refuse 0"
-	var rules atomic.Value
-	serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/v1/limits":
-			fmt.Fprint(w, `{"databases": [{"db": 1, "keys": 5, "bytes": 9}, {"db": 2, "keys": 1, "bytes": 1}]}`)
-		case "/v1/access":
-			if rules.Load() == nil {
-				w.WriteHeader(http.StatusForbidden)
-				return
+	testutil.SerialBubble(t, func(t *testing.T) {
+		const header, first, second = " DB KEYS MAX KEYS SIZE MAX SIZE POLICY EVICTED", " 1 5 - 9 B - refuse 0",
+			" 2 1 - 1 B - refuse 0"
+		var rules atomic.Value
+		serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case "/v1/limits":
+				fmt.Fprint(w, `{"databases": [{"db": 1, "keys": 5, "bytes": 9}, {"db": 2, "keys": 1, "bytes": 1}]}`)
+			case "/v1/access":
+				if rules.Load() == nil {
+					w.WriteHeader(http.StatusForbidden)
+					return
+				}
+				policy := access.Policy{Rules: rules.Load().(map[string]access.Rule)}
+				json.NewEncoder(w).Encode(admin.Access{Policy: policy})
+			default:
+				fmt.Fprint(w, `{"role": "leader"}`)
 			}
-			json.NewEncoder(w).Encode(admin.Access{Policy: access.Policy{Rules: rules.Load().(map[string]access.Rule)}})
-		default:
-			fmt.Fprint(w, `{"role": "leader"}`)
-		}
+		})
+		expectTable(t, "limit list", header, first, second)
+		rules.Store(map[string]access.Rule{"root": {All: true}})
+		expectTable(t, "limit list", header, first, second)
+		one := access.Grant{Databases: []int{1}}
+		rules.Store(map[string]access.Rule{"shop": {Write: one}, "jobs-*": {Write: one}, "reader": {Read: one}})
+		expectTable(t, "limit list", header+" WRITTEN BY", first+" jobs-*, shop", second+" -")
 	})
-	expectTable(t, "limit list", header, first, second)
-	rules.Store(map[string]access.Rule{"root": {All: true}})
-	expectTable(t, "limit list", header, first, second)
-	one := access.Grant{Databases: []int{1}}
-	rules.Store(map[string]access.Rule{"shop": {Write: one}, "jobs-*": {Write: one}, "reader": {Read: one}})
-	expectTable(t, "limit list", header+" WRITTEN BY", first+" jobs-*, shop", second+" -")
 }
 
 func TestDescribeLoss(t *testing.T) {

@@ -23,40 +23,49 @@ var threeMembers = []raftstore.Member{
 }
 
 func TestMembers(t *testing.T) {
-	serve(t, &fakeNode{status: followerStatus, members: threeMembers})
-	testutil.Golden(t, "members.golden", mustRun(t, "members"))
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, &fakeNode{status: followerStatus, members: threeMembers})
+		testutil.Golden(t, "members.golden", mustRun(t, "members"))
+	})
 }
 
 func TestMembersJSON(t *testing.T) {
-	for _, want := range [][]raftstore.Member{threeMembers, {}} {
-		serve(t, &fakeNode{members: want})
-		var got []raftstore.Member
-		if err := json.Unmarshal([]byte(mustRun(t, "-json", "members")), &got); err != nil ||
-			!reflect.DeepEqual(got, want) {
-			t.Errorf("got %+v, %v", got, err)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		for _, want := range [][]raftstore.Member{threeMembers, {}} {
+			serve(t, &fakeNode{members: want})
+			var got []raftstore.Member
+			if err := json.Unmarshal([]byte(mustRun(t, "-json", "members")), &got); err != nil ||
+				!reflect.DeepEqual(got, want) {
+				t.Errorf("got %+v, %v", got, err)
+			}
 		}
-	}
+	})
 }
 
 func TestMembersOfMemory(t *testing.T) {
-	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
-	testutil.Golden(t, "members-memory.golden", errorOutput(t, run(t.Context(), []string{"members"}, nil, io.Discard)))
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
+		got := errorOutput(t, run(t.Context(), []string{"members"}, nil, io.Discard))
+		testutil.Golden(t, "members-memory.golden", got)
+	})
 }
 
 // TestNotReadyReasonIsShown checks that "members" and "check" print the reason that a member gives for not being ready.
 func TestNotReadyReasonIsShown(t *testing.T) {
-	const why = "catching up: 531 log entries to go"
-	node := &fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Voter: true},
-		members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleLeader},
-			{Name: "n2", Voter: true, Role: raftstore.RoleFollower, Lag: 531, Reason: why},
-			{Name: "n3", Voter: true, Role: raftstore.RoleFollower}}}
-	serve(t, node)
-	if got := mustRun(t, "members"); !strings.HasSuffix(got, "\n\nn2: "+why+"\n") {
-		t.Error(got)
-	}
-	var out bytes.Buffer
-	if err := run(t.Context(), []string{"check"}, &out, io.Discard); err == nil ||
-		out.String() != "n2: it is not ready: "+why+"\n" {
-		t.Errorf("got %v, %q", err, &out)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		const why = "catching up: 531 log entries to go"
+		node := &fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Voter: true},
+			members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleLeader},
+				{Name: "n2", Voter: true, Role: raftstore.RoleFollower, Lag: 531, Reason: why},
+				{Name: "n3", Voter: true, Role: raftstore.RoleFollower}}}
+		serve(t, node)
+		if got := mustRun(t, "members"); !strings.HasSuffix(got, "\n\nn2: "+why+"\n") {
+			t.Error(got)
+		}
+		var out bytes.Buffer
+		if err := run(t.Context(), []string{"check"}, &out, io.Discard); err == nil ||
+			out.String() != "n2: it is not ready: "+why+"\n" {
+			t.Errorf("got %v, %q", err, &out)
+		}
+	})
 }

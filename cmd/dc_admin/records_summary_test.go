@@ -28,13 +28,13 @@ func expectTable(t *testing.T, args string, want ...string) {
 }
 
 func TestRecordsSummary(t *testing.T) {
-	t.Run("memory", func(t *testing.T) {
+	runSerialBubble(t, "memory", func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
 		serve(t, admin.Memory{Name: "n1", Sessions: m.Len, Records: m})
 		testRecordsSummary(t, m)
 	})
-	t.Run("node", func(t *testing.T) {
+	runSerialBubble(t, "node", func(t *testing.T) {
 		s := withSessions(t)
 		serve(t, storeNode{s})
 		testRecordsSummary(t, s)

@@ -10,23 +10,24 @@ import (
 )
 
 func TestRedisURLs(t *testing.T) {
-	t.Parallel()
-	source := serveLogins(t)
-	at := serveRedis(t, 100, "open/sesame")
-	target := "redis://default:open%2Fsesame@" + at
-	expectRedisFailure(t, "names database 3, but the source has keys in database 0", "copy", source, target+"/3")
-	mustRun(t, "redis", "copy", "redis://"+source+"/0", target+"/3")
-	mustRun(t, "redis", "compare", source, target+"/3", "-db", "0")
-	mustRun(t, "redis", "compare", target+"/3", source, "-target-db", "0")
-	expectRedisFailure(t, "30 failed", "compare", source, target+"/0")
-	expectRedisFailure(t, "30 failed", "compare", source, target+"/3", "-db", "0,3")
+	testutil.Bubble(t, func(t *testing.T) {
+		source := serveLogins(t)
+		at := serveRedis(t, 100, "open/sesame")
+		target := "redis://default:open%2Fsesame@" + at
+		expectRedisFailure(t, "names database 3, but the source has keys in database 0", "copy", source, target+"/3")
+		mustRun(t, "redis", "copy", "redis://"+source+"/0", target+"/3")
+		mustRun(t, "redis", "compare", source, target+"/3", "-db", "0")
+		mustRun(t, "redis", "compare", target+"/3", source, "-target-db", "0")
+		expectRedisFailure(t, "30 failed", "compare", source, target+"/0")
+		expectRedisFailure(t, "30 failed", "compare", source, target+"/3", "-db", "0,3")
 
-	file := filepath.Join(t.TempDir(), "password")
-	testutil.OK(t, os.WriteFile(file, []byte("open/sesame\na note\n"), 0o600))
-	mustRun(t, "redis", "compare", source, "redis://default@"+at+"/3", "-db", "0", "-target-password-file", file)
-	expectRedisFailure(t, "so leave out", "compare", source, target, "-target-password-file", file)
-	testutil.OK(t, os.WriteFile(file, []byte("requirepass open/sesame\n"), 0o600))
-	expectRedisFailure(t, "seems to be an assignment", "compare", source, at, "-target-password-file", file)
+		file := filepath.Join(t.TempDir(), "password")
+		testutil.OK(t, os.WriteFile(file, []byte("open/sesame\na note\n"), 0o600))
+		mustRun(t, "redis", "compare", source, "redis://default@"+at+"/3", "-db", "0", "-target-password-file", file)
+		expectRedisFailure(t, "so leave out", "compare", source, target, "-target-password-file", file)
+		testutil.OK(t, os.WriteFile(file, []byte("requirepass open/sesame\n"), 0o600))
+		expectRedisFailure(t, "seems to be an assignment", "compare", source, at, "-target-password-file", file)
+	})
 }
 
 func TestBadRedisURLs(t *testing.T) {

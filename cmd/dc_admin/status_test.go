@@ -58,7 +58,7 @@ func TestStatus(t *testing.T) {
 		"status-removed":  &fakeNode{status: lost},
 		"status-memory":   admin.Memory{Name: "n1", Limit: 500, Sessions: func() int { return 17 }},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSerialBubble(t, name, func(t *testing.T) {
 			serve(t, node)
 			testutil.Golden(t, name+".golden", mustRun(t, "status"))
 		})
@@ -66,13 +66,15 @@ func TestStatus(t *testing.T) {
 }
 
 func TestStatusJSON(t *testing.T) {
-	serve(t, &fakeNode{status: followerStatus})
-	for _, args := range [][]string{{"status", "-json"}, {"-json", "status"}} {
-		var got raftstore.Status
-		if err := json.Unmarshal([]byte(mustRun(t, args...)), &got); err != nil || got != followerStatus {
-			t.Errorf("%q: got %+v, %v", args, got, err)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, &fakeNode{status: followerStatus})
+		for _, args := range [][]string{{"status", "-json"}, {"-json", "status"}} {
+			var got raftstore.Status
+			if err := json.Unmarshal([]byte(mustRun(t, args...)), &got); err != nil || got != followerStatus {
+				t.Errorf("%q: got %+v, %v", args, got, err)
+			}
 		}
-	}
+	})
 }
 
 func TestUptime(t *testing.T) {
@@ -87,19 +89,21 @@ func TestUptime(t *testing.T) {
 }
 
 func TestStatusListsTheSameTroubleAsCheck(t *testing.T) {
-	node := healthyNode()
-	p := &node.status.Process
-	p.Divergence, p.CertificateTrouble, p.DiskSlow, p.Insecure = "n3 differs", "wrong CA", "the disk is slow", true
-	node.members[1].Process = *p
-	serve(t, node)
-	problems, _ := runCheck(t)
-	if strings.Count(problems, "\n") != 4 {
-		t.Fatalf("want four problems:\n%s", problems)
-	}
-	status := mustRun(t, "status")
-	for line := range strings.Lines(problems) {
-		if !strings.Contains(status, strings.TrimPrefix(line, "n2: ")) {
-			t.Errorf("the status lacks %q:\n%s", line, status)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		node := healthyNode()
+		p := &node.status.Process
+		p.Divergence, p.CertificateTrouble, p.DiskSlow, p.Insecure = "n3 differs", "wrong CA", "the disk is slow", true
+		node.members[1].Process = *p
+		serve(t, node)
+		problems, _ := runCheck(t)
+		if strings.Count(problems, "\n") != 4 {
+			t.Fatalf("want four problems:\n%s", problems)
 		}
-	}
+		status := mustRun(t, "status")
+		for line := range strings.Lines(problems) {
+			if !strings.Contains(status, strings.TrimPrefix(line, "n2: ")) {
+				t.Errorf("the status lacks %q:\n%s", line, status)
+			}
+		}
+	})
 }

@@ -28,52 +28,58 @@ func recordedNode(t *testing.T) *fakeNode {
 }
 
 func TestTop(t *testing.T) {
-	node := recordedNode(t)
-	serve(t, node)
-	got := mustRun(t, "top", "-once")
-	testutil.Golden(t, "top.golden", got)
-	for line := range strings.Lines(got) {
-		if len(line) > topWidth+1 {
-			t.Errorf("line is too wide, at %d columns: %s", len(line)-1, line)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		node := recordedNode(t)
+		serve(t, node)
+		got := mustRun(t, "top", "-once")
+		testutil.Golden(t, "top.golden", got)
+		for line := range strings.Lines(got) {
+			if len(line) > topWidth+1 {
+				t.Errorf("line is too wide, at %d columns: %s", len(line)-1, line)
+			}
 		}
-	}
-	if mustRun(t, "top") != got {
-		t.Error("the output without a terminal differs from that of -once")
-	}
-	var o admin.Overview
-	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "-json", "top")), &o))
-	if len(o.Members) != 3 || len(o.Problems) == 0 || o.Problems[0].Node != o.Members[0].Name {
-		t.Errorf("got %+v", o)
-	}
+		if mustRun(t, "top") != got {
+			t.Error("the output without a terminal differs from that of -once")
+		}
+		var o admin.Overview
+		testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "-json", "top")), &o))
+		if len(o.Members) != 3 || len(o.Problems) == 0 || o.Problems[0].Node != o.Members[0].Name {
+			t.Errorf("got %+v", o)
+		}
+	})
 }
 
 func TestTopWithoutProblems(t *testing.T) {
-	serve(t, admin.Memory{Name: "n1\x1b[31m", Sessions: func() int { return 0 }})
-	testutil.Golden(t, "top-memory.golden", mustRun(t, "top", "-once"))
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, admin.Memory{Name: "n1\x1b[31m", Sessions: func() int { return 0 }})
+		testutil.Golden(t, "top-memory.golden", mustRun(t, "top", "-once"))
+	})
 }
 
 // TestTopLeavesTheTerminalClean checks that top restores the terminal's previous screen when it is interrupted.
 func TestTopLeavesTheTerminalClean(t *testing.T) {
-	serve(t, recordedNode(t))
-	r, w, err := os.Pipe()
-	testutil.OK(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() {
-		g := clusterView{admin.Overview{Node: "n1"}}
-		ended <- (&call{options: new(options)}).refresh(ctx, w, g)
-		w.Close()
-	}()
-	begun := make([]byte, len(enterAltScreen))
-	_, err = io.ReadFull(r, begun)
-	testutil.OK(t, err)
-	cancel()
-	rest, err := io.ReadAll(r)
-	testutil.OK(t, err)
-	testutil.OK(t, <-ended)
-	if string(begun) != enterAltScreen || !bytes.HasSuffix(rest, []byte(leaveAltScreen)) {
-		t.Errorf("got %q, then %q; want the alternate screen entered and left", begun, rest)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		serve(t, recordedNode(t))
+		r, w, err := os.Pipe()
+		testutil.OK(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() {
+			g := clusterView{admin.Overview{Node: "n1"}}
+			ended <- (&call{options: new(options)}).refresh(ctx, w, g)
+			w.Close()
+		}()
+		begun := make([]byte, len(enterAltScreen))
+		_, err = io.ReadFull(r, begun)
+		testutil.OK(t, err)
+		cancel()
+		rest, err := io.ReadAll(r)
+		testutil.OK(t, err)
+		testutil.OK(t, <-ended)
+		if string(begun) != enterAltScreen || !bytes.HasSuffix(rest, []byte(leaveAltScreen)) {
+			t.Errorf("got %q, then %q; want the alternate screen entered and left", begun, rest)
+		}
+	})
 }
 
 func TestWrap(t *testing.T) {

@@ -8,63 +8,70 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
 func TestTransfer(t *testing.T) {
-	node := &electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}
-	serve(t, node)
-	if got := mustRun(t, "transfer"); got != "Transferred leadership to n3.\n" || node.lastCall != `transfer ""` {
-		t.Errorf("got output %q and call %q", got, node.lastCall)
-	}
-	if got := mustRun(t, "transfer", "n2"); got != "Transferred "+
-		"leadership to n2.\n" || node.lastCall != `transfer "n2"` {
-		t.Errorf("got output %q and call %q", got, node.lastCall)
-	}
-	serve(t, &fakeNode{status: followerStatus})
-	if got := mustRun(t, "transfer", "n1"); got != "n1 is already the leader.\n" {
-		t.Errorf("got %q", got)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		node := &electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}
+		serve(t, node)
+		if got := mustRun(t, "transfer"); got != "Transferred leadership to n3.\n" || node.lastCall != `transfer ""` {
+			t.Errorf("got output %q and call %q", got, node.lastCall)
+		}
+		if got := mustRun(t, "transfer", "n2"); got != "Transferred "+
+			"leadership to n2.\n" || node.lastCall != `transfer "n2"` {
+			t.Errorf("got output %q and call %q", got, node.lastCall)
+		}
+		serve(t, &fakeNode{status: followerStatus})
+		if got := mustRun(t, "transfer", "n1"); got != "n1 is already the leader.\n" {
+			t.Errorf("got %q", got)
+		}
+	})
 }
 
 func TestTransferToAFarNode(t *testing.T) {
-	const why = "a round trip to a quorum takes 80ms, and 2ms from n1"
-	members := []raftstore.Member{{Name: "n2"}, {Name: "n3", Process: raftstore.Process{Far: why}}}
-	serve(t, &fakeNode{status: followerStatus, members: members})
-	for name, want := range map[string]string{
-		"n2": "",
-		"n3": "dc_admin: warning: n3 is far from the other nodes, and will probably give up leadership soon: " +
-			why + ".\n",
-	} {
-		var stdout, stderr strings.Builder
-		err := run(t.Context(), []string{"transfer", name}, &stdout, &stderr)
-		if err != nil || stderr.String() != want {
-			t.Errorf("%s: got the error %v and the warning %q", name, err, stderr.String())
+	testutil.SerialBubble(t, func(t *testing.T) {
+		const why = "a round trip to a quorum takes 80ms, and 2ms from n1"
+		members := []raftstore.Member{{Name: "n2"}, {Name: "n3", Process: raftstore.Process{Far: why}}}
+		serve(t, &fakeNode{status: followerStatus, members: members})
+		for name, want := range map[string]string{
+			"n2": "",
+			"n3": "dc_admin: warning: n3 is far from the other nodes, and will probably give up leadership soon: " +
+				why + ".\n",
+		} {
+			var stdout, stderr strings.Builder
+			err := run(t.Context(), []string{"transfer", name}, &stdout, &stderr)
+			if err != nil || stderr.String() != want {
+				t.Errorf("%s: got the error %v and the warning %q", name, err, stderr.String())
+			}
 		}
-	}
+	})
 }
 
 // TestTransferJSON checks that the JSON output of transfer names the new leader.
 func TestTransferJSON(t *testing.T) {
-	for _, try := range []struct {
-		node admin.Node
-		args string
-		want string
-	}{
-		{&electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}, "", "n3"},
-		{&electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n2"}, "n2", "n2"},
-		{&fakeNode{status: followerStatus}, "n1", "n1"},
-	} {
-		serve(t, try.node)
-		var got struct {
-			OK     bool
-			Leader string
+	testutil.SerialBubble(t, func(t *testing.T) {
+		for _, try := range []struct {
+			node admin.Node
+			args string
+			want string
+		}{
+			{&electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}, "", "n3"},
+			{&electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n2"}, "n2", "n2"},
+			{&fakeNode{status: followerStatus}, "n1", "n1"},
+		} {
+			serve(t, try.node)
+			var got struct {
+				OK     bool
+				Leader string
+			}
+			out := mustRun(t, append([]string{"-json", "transfer"}, strings.Fields(try.args)...)...)
+			if err := json.Unmarshal([]byte(out), &got); err != nil || !got.OK || got.Leader != try.want {
+				t.Errorf("%q: got %s, %v", try.args, out, err)
+			}
 		}
-		out := mustRun(t, append([]string{"-json", "transfer"}, strings.Fields(try.args)...)...)
-		if err := json.Unmarshal([]byte(out), &got); err != nil || !got.OK || got.Leader != try.want {
-			t.Errorf("%q: got %s, %v", try.args, out, err)
-		}
-	}
+	})
 }
 
 // An electingNode is a fake node that simulates the election after a leadership transfer. It briefly reports no leader,

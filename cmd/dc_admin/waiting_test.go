@@ -36,15 +36,15 @@ func TestNoticesOnlyWithoutProgress(t *testing.T) {
 			defer close(notices)
 			a.watch(ctx, func(context.Context) string { return "" }, func(string) { notices <- time.Since(start) })
 		}()
-		time.Sleep(time.Second / 2)
+		synctest.Sleep(time.Second / 2)
 		for range 10 {
 			a.steps.Add(1)
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		resume := a.pause()
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		resume()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		cancel()
 		var got []time.Duration
 		for at := range notices {
@@ -96,23 +96,34 @@ func firstNoticeOf(t *testing.T, want string, args ...string) string {
 }
 
 func TestStallNotices(t *testing.T) {
+	setFirstNotice(t, 3*time.Second)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "nightly")
+		serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleCandidate},
+			members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleCandidate},
+				{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "refused"}}}})
+		got := firstNoticeOf(t, "waiting for the cluster to have a leader: 1 of 2 voters", "backup", file)
+		if !strings.Contains(got, file+" is unchanged") {
+			t.Errorf("the error does not name the file: %s", got)
+		}
+
+		serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1",
+			Doing: "compacting its files"}}})
+		firstNoticeOf(t, "n1 is compacting its files", "compact")
+
+		serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
+		for _, args := range []string{"status", "members", "top", "list", "records", "tickets", "join a:1", "leave"} {
+			firstNoticeOf(t, " does not respond", append(strings.Fields(args), "-timeout", "1h")...)
+		}
+	})
+}
+
+func TestNoticeOfStalledInput(t *testing.T) {
+	testutil.Large(t) // The clock of a bubble stands still while a goroutine reads from a real pipe.
 	setFirstNotice(t, time.Millisecond)
 	interval, timeout := noticeInterval, diagnosisTimeout
 	t.Cleanup(func() { noticeInterval, diagnosisTimeout = interval, timeout })
 	noticeInterval, diagnosisTimeout = 10*time.Millisecond, testutil.Timeout
-	file := filepath.Join(t.TempDir(), "nightly")
-
-	serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleCandidate},
-		members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleCandidate},
-			{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "refused"}}}})
-	got := firstNoticeOf(t, "waiting for the cluster to have a leader: 1 of 2 voters", "backup", file)
-	if !strings.Contains(got, file+" is unchanged") {
-		t.Errorf("the error does not name the file: %s", got)
-	}
-
-	serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1",
-		Doing: "compacting its files"}}})
-	firstNoticeOf(t, "n1 is compacting its files", "compact")
 
 	serve(t, storeNode{withSessions(t, "alpha")})
 	stdin := os.Stdin
@@ -126,11 +137,5 @@ func TestStallNotices(t *testing.T) {
 		if !strings.HasPrefix(got, "dc_admin: interrupted\n") {
 			t.Errorf("%s: got %s", args, got)
 		}
-	}
-
-	diagnosisTimeout = time.Millisecond
-	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
-	for _, args := range []string{"status", "members", "top", "list", "records", "tickets", "join a:1", "leave"} {
-		firstNoticeOf(t, " does not respond", append(strings.Fields(args), "-timeout", "1h")...)
 	}
 }
