@@ -42,41 +42,43 @@ func serveStandaloneNodes(t *testing.T) (dir, servers string) {
 }
 
 func TestCheckAsksTheServers(t *testing.T) {
-	t.Parallel()
-	dir, servers := serveStandaloneNodes(t)
-	redis := " -redis UNIX:" + dir + "/redis"
-	for args, want := range map[string]string{
-		servers + redis: "unrelated to the standalone node",
-		"UNIX:" + dir + "/down,UNIX:" + dir + "/n2" + redis: "is listed before it",
-		"UNIX:" + dir + "/n1,UNIX:" + dir + "/down" + redis: "",
-		"UNIX:" + dir + "/down" + redis:                     "",
-		servers + " -listen UNIX:" + dir + "/own":           "",
-	} {
-		var said strings.Builder
-		err := run(t.Context(), strings.Fields("-check -server "+args), io.Discard, io.Discard)
-		status := config.Exit(program, err, &said)
-		if want == "" && status != 0 || want != "" && status != 2 || !strings.Contains(said.String(), want) {
-			t.Errorf("%s: got status %d and %q, want %q", args, status, &said, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		dir, servers := serveStandaloneNodes(t)
+		redis := " -redis UNIX:" + dir + "/redis"
+		for args, want := range map[string]string{
+			servers + redis: "unrelated to the standalone node",
+			"UNIX:" + dir + "/down,UNIX:" + dir + "/n2" + redis: "is listed before it",
+			"UNIX:" + dir + "/n1,UNIX:" + dir + "/down" + redis: "",
+			"UNIX:" + dir + "/down" + redis:                     "",
+			servers + " -listen UNIX:" + dir + "/own":           "",
+		} {
+			var said strings.Builder
+			err := run(t.Context(), strings.Fields("-check -server "+args), io.Discard, io.Discard)
+			status := config.Exit(program, err, &said)
+			if want == "" && status != 0 || want != "" && status != 2 || !strings.Contains(said.String(), want) {
+				t.Errorf("%s: got status %d and %q, want %q", args, status, &said, want)
+			}
 		}
-	}
+	})
 }
 
 // TestUnrelatedNodesAreAProblemOnlyForRecords checks a proxy whose settings do not show that it is used for records.
 func TestUnrelatedNodesAreAProblemOnlyForRecords(t *testing.T) {
-	t.Parallel()
-	dir, servers := serveStandaloneNodes(t)
-	start(t, "-server", servers, "-listen", "UNIX:"+dir+"/own", "-admin", "UNIX:"+dir+"/admin", "-timeout", "1m")
-	problems := func() string {
-		var o struct{ Problems []loadstats.Problem }
-		getJSON(t, dir+"/admin", "/v1/overview", &o)
-		return fmt.Sprint(o.Problems)
-	}
-	testutil.Eventually(t, "the proxy has no problem", func() bool { return problems() == "[]" })
-	_, err := dial(t, dir+"/own").Put(t.Context(), []byte("login"), wire.Record{}, wire.Condition{})
-	testutil.OK(t, err)
-	if got := problems(); !strings.Contains(got, "unrelated to the standalone node") {
-		t.Errorf("the problems are %s", got)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		dir, servers := serveStandaloneNodes(t)
+		start(t, "-server", servers, "-listen", "UNIX:"+dir+"/own", "-admin", "UNIX:"+dir+"/admin", "-timeout", "1m")
+		problems := func() string {
+			var o struct{ Problems []loadstats.Problem }
+			getJSON(t, dir+"/admin", "/v1/overview", &o)
+			return fmt.Sprint(o.Problems)
+		}
+		testutil.Eventually(t, "the proxy has no problem", func() bool { return problems() == "[]" })
+		_, err := dial(t, dir+"/own").Put(t.Context(), []byte("login"), wire.Record{}, wire.Condition{})
+		testutil.OK(t, err)
+		if got := problems(); !strings.Contains(got, "unrelated to the standalone node") {
+			t.Errorf("the problems are %s", got)
+		}
+	})
 }
 
 func TestTemplateKeepsTicketsPrivate(t *testing.T) {

@@ -34,36 +34,61 @@ func connect(t *testing.T, p *process, network, message string) net.Conn {
 	if len(at) != 1 {
 		t.Fatalf("log message %q has addresses %q, want exactly one", message, at)
 	}
-	c, err := net.Dial(network, at[0])
-	testutil.OK(t, err)
-	t.Cleanup(func() { c.Close() })
-	return testutil.LimitReads(t, c)
+	return testutil.Dial(t, network, at[0])
 }
 
-// TestOtherProtocols checks that memcached, Redis and sessiond clients of two proxies share the data of one server.
+// TestOtherProtocols checks that memcached and Redis clients of two proxies share the data of one server.
 func TestOtherProtocols(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		records := store.NewMemory(0)
+		defer records.Close()
+		serve(t, dir+"/s", records)
+		testutil.OK(t, os.WriteFile(dir+"/password", []byte("sesame\n"), 0o600))
+		args := []string{"-server", "UNIX:" + dir + "/s", "-memcached", "IP:127.0.0.1:0", "-redis", "IP:127.0.0.1:0",
+			"-redis-password-file", dir + "/password", "-max-value", "10"}
+		p, other := start(t, args...), start(t, append(args, "-admin", "UNIX:"+dir+"/admin")...)
+		if len(p.clients) > 0 {
+			t.Errorf("listening on %q without -listen, want no listener", p.clients)
+		}
+
+		cached := connect(t, p, "tcp", "listening for clients of memcached")
+		wantReply(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
+		wantReply(t, cached, "set k 0 0 11\r\nvalue value\r\n", "SERVER_ERROR object too large for cache\r\n")
+		wantReply(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
+
+		redis := connect(t, other, "tcp", "listening for clients of Redis")
+		wantReply(t, redis, "GET k\r\n", "-NOAUTH Authentication required.\r\n")
+		wantReply(t, redis, "AUTH sesame\r\n", "+OK\r\n")
+		wantReply(t, redis, "GET k\r\n", "$5\r\nvalue\r\n")
+		wantReply(t, redis, "FLUSHALL\r\n", "-")
+
+		_, metrics := testutil.Page(t, "unix", dir+"/admin", "/metrics")
+		for _, want := range []string{
+			`distcache_frontend_requests_total{command="get",protocol="redis",status="ok"} 1`,
+			`distcache_frontend_requests_total{command="set",protocol="memcached",status="ok"} 0`,
+			`distcache_frontend_connections{protocol="redis"} 1`,
+			`distcache_frontend_request_duration_seconds_count{protocol="redis"} 2`,
+		} {
+			if !strings.Contains(metrics, want) {
+				t.Errorf("the metrics lack %s", want)
+			}
+		}
+		testutil.OK(t, p.Stop())
+		testutil.OK(t, other.Stop())
+	})
+}
+
+// TestSessiond checks that sessiond clients of two proxies share the data of one server.
+func TestSessiond(t *testing.T) {
+	testutil.LargeButRaced(t) // A bubble has no UDP.
 	dir := t.TempDir()
-	records := store.NewMemory(0)
-	defer records.Close()
-	serve(t, dir+"/s", records)
-	testutil.OK(t, os.WriteFile(dir+"/password", []byte("sesame\n"), 0o600))
-	args := []string{"-server", "UNIX:" + dir + "/s", "-memcached", "IP:127.0.0.1:0", "-redis", "IP:127.0.0.1:0",
-		"-sessiond", "UDP:127.0.0.1:0", "-redis-password-file", dir + "/password", "-max-value", "10"}
-	p, other := start(t, args...), start(t, append(args, "-admin", "UNIX:"+dir+"/admin")...)
-	if len(p.clients) > 0 {
-		t.Errorf("listening on %q without -listen, want no listener", p.clients)
-	}
-
-	cached := connect(t, p, "tcp", "listening for clients of memcached")
-	wantReply(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
-	wantReply(t, cached, "set k 0 0 11\r\nvalue value\r\n", "SERVER_ERROR object too large for cache\r\n")
-	wantReply(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
-
-	redis := connect(t, other, "tcp", "listening for clients of Redis")
-	wantReply(t, redis, "GET k\r\n", "-NOAUTH Authentication required.\r\n")
-	wantReply(t, redis, "AUTH sesame\r\n", "+OK\r\n")
-	wantReply(t, redis, "GET k\r\n", "$5\r\nvalue\r\n")
-	wantReply(t, redis, "FLUSHALL\r\n", "-")
+	sessions := store.NewMemory(0)
+	defer sessions.Close()
+	serve(t, dir+"/s", sessions)
+	args := []string{"-server", "UNIX:" + dir + "/s", "-sessiond", "UDP:127.0.0.1:0", "-memcached", "IP:127.0.0.1:0",
+		"-timeout", "1m"}
+	p, other := startReady(t, args...), startReady(t, append(args, "-admin", "UNIX:"+dir+"/admin")...)
 
 	key := strings.Repeat("k", 32)
 	stunnel := connect(t, p, "udp", "listening for stunnel")
@@ -80,18 +105,11 @@ func TestOtherProtocols(t *testing.T) {
 		return bytes.HasSuffix(answer[:n], []byte(key+"session"))
 	})
 
-	_, metrics := testutil.Page(t, "unix", dir+"/admin", "/metrics")
-	for _, want := range []string{
-		`distcache_frontend_requests_total{command="get",protocol="redis",status="ok"} 1`,
-		`distcache_frontend_requests_total{command="set",protocol="memcached",status="ok"} 0`,
-		`distcache_frontend_requests_total{command="get",protocol="sessiond",status="ok"} 1`,
-		`distcache_frontend_connections{protocol="redis"} 1`,
-		`distcache_frontend_request_duration_seconds_count{protocol="redis"} 2`,
-	} {
-		if !strings.Contains(metrics, want) {
-			t.Errorf("the metrics lack %s", want)
-		}
-	}
+	const want = `distcache_frontend_requests_total{command="get",protocol="sessiond",status="ok"} 1`
+	testutil.Eventually(t, "the metrics have "+want, func() bool {
+		_, metrics := testutil.Page(t, "unix", dir+"/admin", "/metrics")
+		return strings.Contains(metrics, want)
+	})
 	testutil.OK(t, p.Stop())
 	testutil.OK(t, other.Stop())
 }

@@ -26,6 +26,7 @@ func passSocket(t *testing.T) (passed, address string) {
 }
 
 func TestPasswordPortOnAPassedSocket(t *testing.T) {
+	testutil.Large(t)
 	ca := t.TempDir()
 	testutil.OK(t, tlsconf.InitCA(ca, "test", time.Now()))
 	dir, err := tlsconf.NewCert(ca, tlsconf.Request{Role: tlsconf.Node, Name: "a", Hosts: []string{"a"}}, time.Now())

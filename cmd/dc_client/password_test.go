@@ -13,16 +13,18 @@ import (
 
 // TestHangupReloadsThePassword checks that a password file alone makes SIGHUP reload, instead of stopping, dc_client.
 func TestHangupReloadsThePassword(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "password")
-	testutil.OK(t, os.WriteFile(file, []byte("old\n"), 0o600))
-	p := start(t, "-server", "IP:127.0.0.1:1", "-listen", "IP:127.0.0.1:0", "-redis", "IP:127.0.0.1:0",
-		"-redis-password-file", file)
-	testutil.OK(t, os.WriteFile(file, []byte("new\nalso-accept old\n"), 0o600))
-	testutil.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
-	testutil.Eventually(t, "the password is reloaded", func() bool {
-		return len(p.Ended) > 0 || strings.Contains(p.Log.String(), "reloaded the Redis password")
+	testutil.Bubble(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "password")
+		testutil.OK(t, os.WriteFile(file, []byte("old\n"), 0o600))
+		p := start(t, "-server", "IP:127.0.0.1:1", "-listen", "IP:127.0.0.1:0", "-redis", "IP:127.0.0.1:0",
+			"-redis-password-file", file)
+		testutil.OK(t, os.WriteFile(file, []byte("new\nalso-accept old\n"), 0o600))
+		testutil.Signal(t, syscall.SIGHUP)
+		testutil.Eventually(t, "the password is reloaded", func() bool {
+			return len(p.Ended) > 0 || strings.Contains(p.Log.String(), "reloaded the Redis password")
+		})
+		c := fronttest.Dial(t, p.Logged["listening for clients of Redis"][0])
+		c.Send("AUTH new\r\nAUTH old\r\n")
+		c.Want("+OK\r\n+OK\r\n")
 	})
-	c := fronttest.Dial(t, p.Logged["listening for clients of Redis"][0])
-	c.Send("AUTH new\r\nAUTH old\r\n")
-	c.Want("+OK\r\n+OK\r\n")
 }

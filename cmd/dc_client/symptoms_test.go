@@ -14,45 +14,46 @@ import (
 // TestRefusalsCountAsFailures checks that refused commands appear as failures and as a warning, and that they do not
 // change the exit status of "dc_admin check".
 func TestRefusalsCountAsFailures(t *testing.T) {
-	t.Parallel()
-	dir := testutil.ShortDir(t)
-	server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
-	serve(t, server, store.NewMemory(0))
-	p := startReady(t, "-server", "UNIX:"+server, "-redis", "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
-	testutil.Until(t, func() error {
-		c := connect(t, p, "tcp", "listening for clients of Redis")
-		defer c.Close()
-		wantReply(t, c, "FLUSHALL\r\n", "-FORBIDDEN")
-		var got admin.Proxy
-		getJSON(t, socket, "/v1/overview", &got)
-		if len(got.Problems) != 1 || slices.ContainsFunc(got.Problems, admin.FailsCheck) || got.Recent.Failed == 0 {
-			return fmt.Errorf("the problems are %+v, with %v failures per second", got.Problems, got.Recent.Failed)
+	testutil.Bubble(t, func(t *testing.T) {
+		dir := testutil.ShortDir(t)
+		server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
+		serve(t, server, store.NewMemory(0))
+		p := startReady(t, "-server", "UNIX:"+server, "-redis", "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
+		for range 5 {
+			wantReply(t, connect(t, p, "tcp", "listening for clients of Redis"), "FLUSHALL\r\n", "-FORBIDDEN")
 		}
-		return nil
+		testutil.Until(t, func() error {
+			var got admin.Proxy
+			getJSON(t, socket, "/v1/overview", &got)
+			if len(got.Problems) != 1 || slices.ContainsFunc(got.Problems, admin.FailsCheck) || got.Recent.Failed == 0 {
+				return fmt.Errorf("the problems are %+v, with %v failures per second", got.Problems, got.Recent.Failed)
+			}
+			return nil
+		})
 	})
 }
 
 func TestOutageIsRemembered(t *testing.T) {
-	testutil.Large(t)
-	t.Parallel()
-	dir := testutil.ShortDir(t)
-	server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
-	p := start(t, "-server", "UNIX:"+server, "-redis", "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
-	overview := func() (got admin.Proxy) {
-		getJSON(t, socket, "/v1/overview", &got)
-		return got
-	}
-	testutil.Eventually(t, "the statistics show failures", func() bool {
-		c := connect(t, p, "tcp", "listening for clients of Redis")
-		defer c.Close()
-		wantReply(t, c, "GET login\r\n", "-UNAVAILABLE")
-		return overview().Recent.Failed > 5
+	testutil.Bubble(t, func(t *testing.T) {
+		dir := testutil.ShortDir(t)
+		server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
+		p := start(t, "-server", "UNIX:"+server, "-redis", "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
+		overview := func() (got admin.Proxy) {
+			getJSON(t, socket, "/v1/overview", &got)
+			return got
+		}
+		testutil.Eventually(t, "the statistics show failures", func() bool {
+			c := connect(t, p, "tcp", "listening for clients of Redis")
+			defer c.Close()
+			wantReply(t, c, "GET login\r\n", "-UNAVAILABLE")
+			return overview().Recent.Failed > 5
+		})
+		serve(t, server, store.NewMemory(0))
+		testutil.Eventually(t, "the outage is over", func() bool {
+			return !slices.ContainsFunc(overview().Problems, admin.FailsCheck)
+		})
+		if got := overview().Problems; len(got) != 1 || got[0].Kind != "failed-requests" {
+			t.Errorf("the problems are %+v", got)
+		}
 	})
-	serve(t, server, store.NewMemory(0))
-	testutil.Eventually(t, "the outage is over", func() bool {
-		return !slices.ContainsFunc(overview().Problems, admin.FailsCheck)
-	})
-	if got := overview().Problems; len(got) != 1 || got[0].Kind != "failed-requests" {
-		t.Errorf("the problems are %+v", got)
-	}
 }

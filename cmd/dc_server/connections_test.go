@@ -17,6 +17,7 @@ import (
 // TestMoreConnectionsThanFiles checks that a node immediately closes the connections that exceed its open file limit.
 // Existing connections, writes to disk and the admin socket must keep working.
 func TestMoreConnectionsThanFiles(t *testing.T) {
+	testutil.Large(t)
 	const files = 250
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()

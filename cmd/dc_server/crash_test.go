@@ -13,6 +13,7 @@ import (
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
 	"github.com/distcache/distcache/internal/test/durability"
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -44,6 +45,7 @@ var (
 
 func processConfig(t *testing.T) daemons.Config {
 	t.Helper()
+	realclock.Check(t)
 	self, err := os.Executable()
 	testutil.OK(t, err)
 	return daemons.Config{Program: []string{self}, Env: serverEnv, Dir: t.TempDir()}
@@ -170,7 +172,10 @@ func killSingleNode(t *testing.T, crashes int, flags ...string) {
 	t.Logf("%d acknowledged, %d removed, %d with unknown outcome", c.Added, c.Removed, c.Unknown)
 }
 
-func TestKillLeader(t *testing.T) { killLeader(t, crashes) }
+func TestKillLeader(t *testing.T) {
+	testutil.LargeButRaced(t)
+	killLeader(t, crashes)
+}
 
 func TestKillLeaderWAL(t *testing.T) {
 	testutil.Large(t)
@@ -203,6 +208,7 @@ func killLeader(t *testing.T, crashes int, flags ...string) {
 // TestStopLeader checks that stopping the leader with SIGTERM under load loses no acknowledged write. The leader
 // transfers leadership first, so clients do not wait for an election.
 func TestStopLeader(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startCluster(t)
 	ledger, stop := startLoad(t, ctx, servers)

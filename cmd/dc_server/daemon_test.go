@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
@@ -20,6 +21,7 @@ import (
 // daemonCommand returns a command that runs dc_server with args and -daemon, as an init script would.
 func daemonCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
+	realclock.Check(t)
 	self, err := os.Executable()
 	testutil.OK(t, err)
 	cmd := exec.Command(self, append(args, "-daemon")...)
@@ -89,6 +91,7 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 // TestDaemonOfAnotherUserRenews checks that a server started by root with -user loads a renewed certificate whose key
 // file belongs to the unprivileged user.
 func TestDaemonOfAnotherUserRenews(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user: run this test as root")
@@ -135,6 +138,7 @@ func TestDaemonOfAnotherUserRenews(t *testing.T) {
 }
 
 func TestDaemonThatCannotStart(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)

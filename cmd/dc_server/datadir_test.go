@@ -11,7 +11,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
@@ -22,29 +21,31 @@ import (
 // TestBadFlagsCreateNoDirectory checks that a start that fails because of invalid flags does not create the data
 // directory.
 func TestBadFlagsCreateNoDirectory(t *testing.T) {
-	for args, status := range map[string]int{
-		"-peer nosuch.invalid:7001":                                   2,
-		"-node n/1":                                                   2,
-		"-node n1 -cluster n1=h1:1,n1=h2:1":                           2,
-		"-node n1 -cluster n1=h1:1,n2=h1:1":                           2,
-		"-node n1 -listen IP:127.0.0.1:0 -listen FD:77 -listen FD:77": 2,
-	} {
-		dir := filepath.Join(t.TempDir(), "data")
-		err := run(t.Context(), append(strings.Fields(args), "-listen", "IP:127.0.0.1:0", "-data", dir), io.Discard,
-			io.Discard)
-		if code := config.Exit(program, err, io.Discard); code != status {
-			t.Errorf("%s: exit status %d, %v", args, code, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		for args, status := range map[string]int{
+			"-peer nosuch.invalid:7001":                                   2,
+			"-node n/1":                                                   2,
+			"-node n1 -cluster n1=h1:1,n1=h2:1":                           2,
+			"-node n1 -cluster n1=h1:1,n2=h1:1":                           2,
+			"-node n1 -listen IP:127.0.0.1:0 -listen FD:77 -listen FD:77": 2,
+		} {
+			dir := filepath.Join(t.TempDir(), "data")
+			err := run(t.Context(), append(strings.Fields(args), "-listen", "IP:127.0.0.1:0", "-data", dir), io.Discard,
+				io.Discard)
+			if code := config.Exit(program, err, io.Discard); code != status {
+				t.Errorf("%s: exit status %d, %v", args, code, err)
+			}
+			if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("%s: the data directory: %v", args, err)
+			}
 		}
-		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: the data directory: %v", args, err)
-		}
-	}
+	})
 }
 
 // TestOwnNameWithoutAnAddress checks that a node waits for its own host name to resolve and logs one warning meanwhile.
 // Stopping the node during the wait must not be an error.
 func TestOwnNameWithoutAnAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
 		var log bytes.Buffer
 		opts, err := parse([]string{"-listen", "IP:9001", "-insecure-peer", "-node", "n1", "-peer", "n1:7001"},
 			io.Discard)
@@ -61,32 +62,34 @@ func TestOwnNameWithoutAnAddress(t *testing.T) {
 			!strings.Contains(log.String(), "no such host") {
 			t.Errorf("%d left, %v, %s", left, err, &log)
 		}
+		dir := filepath.Join(t.TempDir(), "data")
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		err = run(ctx, []string{"-listen", "IP:127.0.0.1:0", "-data", dir, "-insecure-peer", "-peer",
+			"nosuch.invalid:7001"}, io.Discard, io.Discard)
+		if _, missing := os.Stat(dir); err != nil || !errors.Is(missing, os.ErrNotExist) {
+			t.Errorf("stopped while it waits: %v; the data directory: %v", err, missing)
+		}
 	})
-	dir := filepath.Join(t.TempDir(), "data")
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	err := run(ctx, []string{"-listen", "IP:127.0.0.1:0", "-data", dir, "-insecure-peer", "-peer",
-		"nosuch.invalid:7001"}, io.Discard, io.Discard)
-	if _, missing := os.Stat(dir); err != nil || !errors.Is(missing, os.ErrNotExist) {
-		t.Errorf("stopped while it waits: %v; the data directory: %v", err, missing)
-	}
 }
 
 func TestDirectoryOfOtherFiles(t *testing.T) {
-	dir := t.TempDir()
-	testutil.OK(t, os.WriteFile(filepath.Join(dir, "thesis.txt"), nil, 0o600))
-	err := run(t.Context(), []string{"-listen", "IP:127.0.0.1:0", "-data", dir}, io.Discard, io.Discard)
-	var stderr bytes.Buffer
-	if code := config.Exit(program, err, &stderr); code != 3 || !errors.Is(err, raftstore.ErrForeign) {
-		t.Errorf("exit status %d, %v", code, err)
-	}
-	if want := "it has thesis.txt, and no node.json\nSet -data to a dedicated " +
-		"directory"; !strings.Contains(stderr.String(), want) {
-		t.Errorf("got %s", &stderr)
-	}
-	if list, err := os.ReadDir(dir); err != nil || len(list) != 1 {
-		t.Errorf("left behind: %v, %v", list, err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		testutil.OK(t, os.WriteFile(filepath.Join(dir, "thesis.txt"), nil, 0o600))
+		err := run(t.Context(), []string{"-listen", "IP:127.0.0.1:0", "-data", dir}, io.Discard, io.Discard)
+		var stderr bytes.Buffer
+		if code := config.Exit(program, err, &stderr); code != 3 || !errors.Is(err, raftstore.ErrForeign) {
+			t.Errorf("exit status %d, %v", code, err)
+		}
+		if want := "it has thesis.txt, and no node.json\nSet -data to a dedicated " +
+			"directory"; !strings.Contains(stderr.String(), want) {
+			t.Errorf("got %s", &stderr)
+		}
+		if list, err := os.ReadDir(dir); err != nil || len(list) != 1 {
+			t.Errorf("left behind: %v, %v", list, err)
+		}
+	})
 }
 
 // TestDirectoryWithItsOwnLog checks that a new data directory may already contain the configuration, log and PID files
@@ -124,19 +127,22 @@ func TestAdminSocketThatIsRefused(t *testing.T) {
 }
 
 func TestWarnsOfDirectoryPermissions(t *testing.T) {
-	dir := t.TempDir()
-	for mode, warned := range map[os.FileMode]bool{0o777: true, 0o750: true, 0o700: false} {
-		testutil.OK(t, os.Chmod(dir, mode))
-		var log bytes.Buffer
-		opts, err := parse([]string{"-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", dir}, io.Discard)
-		testutil.OK(t, err)
-		b, err := openDurable(opts, slog.New(slog.NewTextHandler(&log, nil)))
-		testutil.OK(t, err)
-		if err := b.close(); err != nil {
-			t.Error(err)
+	testutil.Bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for mode, warned := range map[os.FileMode]bool{0o777: true, 0o750: true, 0o700: false} {
+			testutil.OK(t, os.Chmod(dir, mode))
+			var log bytes.Buffer
+			opts, err := parse([]string{"-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", dir}, io.Discard)
+			testutil.OK(t, err)
+			b, err := openDurable(opts, slog.New(slog.NewTextHandler(&log, nil)))
+			testutil.OK(t, err)
+			if err := b.close(); err != nil {
+				t.Error(err)
+			}
+			if got := strings.Count(log.String(), "it should have mode 700"); got != 1 && warned || got != 0 &&
+				!warned {
+				t.Errorf("mode %o: warned %d times", mode, got)
+			}
 		}
-		if got := strings.Count(log.String(), "it should have mode 700"); got != 1 && warned || got != 0 && !warned {
-			t.Errorf("mode %o: warned %d times", mode, got)
-		}
-	}
+	})
 }

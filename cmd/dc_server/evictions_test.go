@@ -27,12 +27,12 @@ func TestWarnsOfEvictions(t *testing.T) {
 				t.Errorf("%d warnings, want %d and %q:\n%s", n, warnings, last, log)
 			}
 		}
-		time.Sleep(evictionPollInterval / 2) // offset the test's updates from the polls of the eviction counter
+		synctest.Sleep(evictionPollInterval / 2) // offset the test's updates from the polls of the eviction counter
 		is(time.Minute, 0, 0, "")
 		is(time.Minute, 2, 1, "evicted=2")
 		is(58*time.Minute, 2, 1, "")
 		is(2*time.Minute, 2, 2, "evicted=7200")
-		is(24*time.Hour, 0, 2, "")
+		is(3*time.Hour, 0, 2, "")
 		is(time.Minute, 1, 3, "evicted=119")
 	})
 }

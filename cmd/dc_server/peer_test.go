@@ -3,11 +3,14 @@ package main
 import (
 	"os"
 	"testing"
+
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestCannotListenForNodes checks that a failure to listen on the peer address is attributed to -peer, not to the data
 // directory.
 func TestCannotListenForNodes(t *testing.T) {
+	testutil.Large(t)
 	alone := func(more ...string) []string {
 		return append([]string{"-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", t.TempDir(), "-insecure-peer"},
 			more...)

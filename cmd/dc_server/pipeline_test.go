@@ -48,6 +48,7 @@ func pipeline(t *testing.T, ctx context.Context, s *daemons.Server, pairs int) (
 // TestDeepPipelineOnOneID checks that thousands of pipelined requests for one session ID are executed in order through
 // any node, and that they are batched into few Raft log entries.
 func TestDeepPipelineOnOneID(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
 	leader := waitLeader(t, ctx, servers...)

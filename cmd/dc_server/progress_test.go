@@ -36,8 +36,7 @@ func TestProgressLines(t *testing.T) {
 				requests.Add(1)
 				r.countResponse()
 			}
-			time.Sleep(step.pause)
-			synctest.Wait()
+			synctest.Sleep(step.pause)
 			if want += step.line; out.String() != want {
 				t.Fatalf("got %q, want %q", out.String(), want)
 			}
@@ -56,13 +55,16 @@ func (s blockedWriter) Write(b []byte) (int, error) {
 }
 
 func TestStopsWhileOutputIsStuck(t *testing.T) {
-	out := blockedWriter{make(chan struct{}, 1), make(chan struct{})}
-	t.Cleanup(func() { close(out.release) })
-	p := startFunc(t, func(ctx context.Context, _, stderr io.Writer) error {
-		return run(ctx, []string{"-memory", "-listen", "IP:127.0.0.1:0", "-progress", "1", "-log-format", "json"}, out,
-			stderr)
+	testutil.Bubble(t, func(t *testing.T) {
+		out := blockedWriter{make(chan struct{}, 1), make(chan struct{})}
+		t.Cleanup(func() { close(out.release) })
+		p := startFunc(t, func(ctx context.Context, _, stderr io.Writer) error {
+			return run(ctx, []string{"-memory", "-listen", "IP:127.0.0.1:0", "-progress", "1", "-log-format", "json"},
+				out,
+				stderr)
+		})
+		wantResponse(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
+		<-out.called
+		testutil.OK(t, p.Stop())
 	})
-	wantResponse(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
-	<-out.called
-	testutil.OK(t, p.Stop())
 }

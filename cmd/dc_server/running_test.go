@@ -27,12 +27,14 @@ func checkAgainst(t *testing.T, flags string, status raftstore.Status) string {
 }
 
 func TestCheckWarnsOfUndecryptableData(t *testing.T) {
-	for _, items := range []int{0, 3} {
-		status := raftstore.Status{Role: "leader"}
-		status.Undecryptable = items
-		log := checkAgainst(t, "-sessions 1000", status)
-		if strings.Contains(log, "cannot decrypt") != (items > 0) {
-			t.Errorf("with %d undecryptable items, the log is %q", items, log)
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, items := range []int{0, 3} {
+			status := raftstore.Status{Role: "leader"}
+			status.Undecryptable = items
+			log := checkAgainst(t, "-sessions 1000", status)
+			if strings.Contains(log, "cannot decrypt") != (items > 0) {
+				t.Errorf("with %d undecryptable items, the log is %q", items, log)
+			}
 		}
-	}
+	})
 }

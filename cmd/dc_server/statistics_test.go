@@ -17,8 +17,7 @@ import (
 // request statistics through /v1/figures and /v1/overview.
 func TestRequestStatistics(t *testing.T) {
 	for name, args := range map[string][]string{"memory": {"-memory"}, "durable": {"-data", t.TempDir()}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			p := start(t, append(args, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-timeout", longTimeout, "-admin",
 				"IP:127.0.0.1:0")...)
 			if code, page := testutil.Page(t, "tcp", p.admins[0], "/"); code != http.StatusOK ||

@@ -27,27 +27,29 @@ var described = map[string]bool{"dc_server -node": true, "dc_server -data": true
 	"dc_admin -data": true}
 
 func TestPagesHaveTheProgramsFlags(t *testing.T) {
-	var programs []string
-	for _, source := range files(t, testutil.SourcePath("cmd/dc_*")) {
-		programs = append(programs, filepath.Base(source))
-	}
-	bin, err := testutil.Programs(t.TempDir(), programs...)
-	testutil.OK(t, err)
-	for _, name := range programs {
-		usage := help(t, filepath.Join(bin, name), "-h")
-		_, commands, _ := strings.Cut(usage, "\nCommands:\n")
-		for _, command := range commandRow.FindAllStringSubmatch(commands, -1) {
-			// Skip the command's description, whose examples could look like rows of flags.
-			_, flags, _ := strings.Cut(help(t, filepath.Join(bin, name), "help", command[1]), "\nFlags")
-			usage += flags
+	testutil.Bubble(t, func(t *testing.T) {
+		var programs []string
+		for _, source := range files(t, testutil.SourcePath("cmd/dc_*")) {
+			programs = append(programs, filepath.Base(source))
 		}
-		page, err := os.ReadFile(name + ".1")
-		if err != nil {
-			t.Errorf("%s has no page: %v", name, err)
-			continue
+		bin, err := testutil.Programs(t.TempDir(), programs...)
+		testutil.OK(t, err)
+		for _, name := range programs {
+			usage := help(t, filepath.Join(bin, name), "-h")
+			_, commands, _ := strings.Cut(usage, "\nCommands:\n")
+			for _, command := range commandRow.FindAllStringSubmatch(commands, -1) {
+				// Skip the command's description, whose examples could look like rows of flags.
+				_, flags, _ := strings.Cut(help(t, filepath.Join(bin, name), "help", command[1]), "\nFlags")
+				usage += flags
+			}
+			page, err := os.ReadFile(name + ".1")
+			if err != nil {
+				t.Errorf("%s has no page: %v", name, err)
+				continue
+			}
+			compare(t, name, parseUsage(usage), parsePage(string(page)))
 		}
-		compare(t, name, parseUsage(usage), parsePage(string(page)))
-	}
+	})
 }
 
 // help runs program with args and an empty environment, and returns its output.
@@ -64,6 +66,7 @@ func help(t *testing.T, program string, args ...string) string {
 
 // TestUncommentedTemplate checks that each daemon takes its template, with every default uncommented, like no settings.
 func TestUncommentedTemplate(t *testing.T) {
+	testutil.Large(t)
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client", "dc_snoop")
 	testutil.OK(t, err)
 	for _, command := range []string{"dc_server", "dc_server -memory", "dc_client -server IP:127.0.0.1:1",
@@ -212,6 +215,7 @@ func TestReferences(t *testing.T) {
 }
 
 func TestMandocFindsNothingWrong(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "mandoc")
 	// Build a MANPATH tree so that mandoc can resolve cross-references.
 	path := t.TempDir()

@@ -34,6 +34,7 @@ var roleOfMethod = map[string]string{"GET": "monitor", "POST": "admin"}
 // TestAdminRoutes sends each route in the source to a node and a proxy, and checks that the page lists exactly the
 // routes that each of them serves, with the roles that they demand.
 func TestAdminRoutes(t *testing.T) {
+	testutil.Large(t)
 	s := newSite(t)
 	routes := testutil.AdminRoutes(t)
 	clients := map[string]*http.Client{"monitor": s.client("monitor"), "admin": s.client("admin")}

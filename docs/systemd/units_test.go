@@ -81,6 +81,7 @@ func TestUnits(t *testing.T) {
 // TestRestartPolicy checks that systemd restarts a program killed by SIGABRT (from the watchdog or a Go runtime crash),
 // but not a program that exits because of invalid settings or an unusable data directory.
 func TestRestartPolicy(t *testing.T) {
+	testutil.Large(t)
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client")
 	testutil.OK(t, err)
 	for unit, args := range map[string][]string{
@@ -239,6 +240,7 @@ func TestRequiredSettings(t *testing.T) {
 // TestInvalidSettingsCloseTheSocket runs the proxy's ExecStopPost command, and checks that it stops the socket only
 // after the exit status that prevents a restart.
 func TestInvalidSettingsCloseTheSocket(t *testing.T) {
+	testutil.Large(t)
 	line := strings.Join(settings(t, "dc_client.service", "ExecStopPost"), "")
 	_, script, found := strings.Cut(strings.TrimSuffix(line, "'"), "/bin/sh -c '")
 	if !found {

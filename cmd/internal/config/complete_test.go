@@ -37,6 +37,7 @@ func buildTools(t *testing.T) (dir string, env []string) {
 }
 
 func TestCompletion(t *testing.T) {
+	testutil.Large(t)
 	dir, env := buildTools(t)
 	t.Run("bash", func(t *testing.T) { testBashCompletion(t, dir, env) })
 	t.Run("zsh", func(t *testing.T) { testZshCompletion(t, dir, env) })

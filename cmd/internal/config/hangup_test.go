@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
@@ -30,6 +31,7 @@ func hangUpTwice(ctx context.Context, _ []string, stdout, _ io.Writer) error {
 }
 
 func TestHangup(t *testing.T) {
+	realclock.Check(t)
 	if os.Getenv("DISTCACHE_TEST_HANGUP") != "" {
 		os.Exit(Main("tool", hangUpTwice))
 	}

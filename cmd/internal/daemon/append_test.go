@@ -75,6 +75,7 @@ func TestLogLinks(t *testing.T) {
 // TestStartupErrorIsLogged checks that a startup error is written to the log file as well as to standard error, which
 // the operator may not see.
 func TestStartupErrorIsLogged(t *testing.T) {
+	testutil.Large(t)
 	for _, more := range [][]string{nil, {"-daemon"}} {
 		dir := testutil.ShortDir(t)
 		taken := filepath.Join(dir, "taken")
@@ -103,13 +104,15 @@ func (s stuckOutput) reopen() error {
 }
 
 func TestExitsWhileLogReopenHangs(t *testing.T) {
-	out := stuckOutput{entered: make(chan struct{}), release: make(chan struct{})}
-	defer close(out.release)
-	_, done := (&Options{logFile: "log"}).signals(t.Context(), &Process{Log: testLog(t, new(strings.Builder)),
-		output: out})
-	testutil.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
-	<-out.entered
-	done()
+	testutil.Bubble(t, func(t *testing.T) {
+		out := stuckOutput{entered: make(chan struct{}), release: make(chan struct{})}
+		defer close(out.release)
+		_, done := (&Options{logFile: "log"}).signals(t.Context(), &Process{Log: testLog(t, new(strings.Builder)),
+			output: out})
+		testutil.Signal(t, syscall.SIGHUP)
+		<-out.entered
+		done()
+	})
 }
 
 // A fullDisk is a writer that fails with ENOSPC while its field full is true.

@@ -12,6 +12,7 @@ import (
 // TestAwaitUnderSystemd checks that a waiting service shows its reason, does not hold up the boot, and is not killed by
 // the watchdog.
 func TestAwaitUnderSystemd(t *testing.T) {
+	testutil.LargeButRaced(t)
 	c, path := fakeSystemd(t)
 	t.Setenv("NOTIFY_SOCKET", path)
 	t.Setenv("WATCHDOG_USEC", "40000")
@@ -42,6 +43,7 @@ func TestAwaitUnderSystemd(t *testing.T) {
 
 // TestAwaitInTheBackground checks that -daemon says what the service waits for, and returns.
 func TestAwaitInTheBackground(t *testing.T) {
+	testutil.Large(t)
 	dir := testutil.ShortDir(t)
 	out, err := testd(t, dir, "-await", "key", "-listen", "UNIX:up.sock", "-daemon", "-pidfile", "pid", "-log-file",
 		"log").CombinedOutput()

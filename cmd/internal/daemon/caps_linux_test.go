@@ -13,6 +13,7 @@ import (
 // TestRemoverHasTwoCapabilities checks that every thread of the helper process that deletes files as root has only
 // CAP_DAC_OVERRIDE and CAP_FOWNER.
 func TestRemoverHasTwoCapabilities(t *testing.T) {
+	testutil.Large(t)
 	needRoot(t)
 	dir := testutil.ShortDir(t)
 	testutil.OK(t, os.Chmod(dir, 0o755))

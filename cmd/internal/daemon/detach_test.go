@@ -52,6 +52,7 @@ func TestDetachedDaemon(t *testing.T) {
 }
 
 func TestDetachedDaemonReportsStartupError(t *testing.T) {
+	testutil.Large(t)
 	dir := testutil.ShortDir(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
@@ -75,6 +76,7 @@ func TestDetachedDaemonReportsStartupError(t *testing.T) {
 // TestDetachedDaemonKeepsInheritedSockets checks that an inherited socket keeps its descriptor number in the background
 // process.
 func TestDetachedDaemonKeepsInheritedSockets(t *testing.T) {
+	testutil.Large(t)
 	dir := testutil.ShortDir(t)
 	path := filepath.Join(dir, "inherited.sock")
 	l, err := net.Listen("unix", path)

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -54,26 +55,26 @@ func TestJournalPriorities(t *testing.T) {
 			"redirected": `^(` + start + `.*\n){4}$`,
 		} {
 			t.Run(format+"/"+name, func(t *testing.T) {
-				stderr, read := fakeJournal(t)
-				if name == "redirected" {
-					fakeJournal(t) // JOURNAL_STREAM now names another file.
-				}
-				useAsStderr(t, stderr)
-				set, opts := flagsForTest()
-				_, err := set.Parse([]string{"-log-level", "debug", "-log-format", format}, nil)
-				testutil.OK(t, err)
-				out, err := opts.openLog("testd", os.Stderr, nil)
-				testutil.OK(t, err)
-				log := out.logger().With("node", "n1")
-				log.Debug("a")
-				log.Info("b")
-				log.Warn("c", "forged", "\n<0>d")
-				log.Error("e")
-				testutil.Until(t, func() error {
-					if !regexp.MustCompile(want).MatchString(read()) {
-						return fmt.Errorf("standard error:\n%s", read())
+				testutil.SerialBubble(t, func(t *testing.T) {
+					stderr, read := fakeJournal(t)
+					if name == "redirected" {
+						fakeJournal(t) // JOURNAL_STREAM now names another file.
 					}
-					return nil
+					useAsStderr(t, stderr)
+					set, opts := flagsForTest()
+					_, err := set.Parse([]string{"-log-level", "debug", "-log-format", format}, nil)
+					testutil.OK(t, err)
+					out, err := opts.openLog("testd", os.Stderr, nil)
+					testutil.OK(t, err)
+					log := out.logger().With("node", "n1")
+					log.Debug("a")
+					log.Info("b")
+					log.Warn("c", "forged", "\n<0>d")
+					log.Error("e")
+					synctest.Wait()
+					if !regexp.MustCompile(want).MatchString(read()) {
+						t.Errorf("standard error:\n%s", read())
+					}
 				})
 			})
 		}
@@ -82,6 +83,7 @@ func TestJournalPriorities(t *testing.T) {
 
 // TestFatalErrorHasPriority checks that every line with which a daemon exits is an error in the journal.
 func TestFatalErrorHasPriority(t *testing.T) {
+	testutil.Large(t)
 	journal, read := fakeJournal(t)
 	cmd := testd(t, t.TempDir(), "-nonsense")
 	cmd.Stderr = journal

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -112,6 +113,7 @@ func runTestDaemon(ctx context.Context, args []string, stdout, stderr io.Writer)
 // testd returns a command, not yet started, that runs the test daemon in dir with the given arguments.
 func testd(t *testing.T, dir string, args ...string) *exec.Cmd {
 	t.Helper()
+	realclock.Check(t)
 	path, err := os.Executable()
 	testutil.OK(t, err)
 	cmd := exec.Command(path, args...)

@@ -71,8 +71,7 @@ func TestWatchdogSkipsStuckService(t *testing.T) {
 		w := startWatchdog(slog.New(slog.DiscardHandler), 4*time.Second, alive, func(string) { told.Add(1) })
 		in := func(d time.Duration) int64 {
 			before := told.Load()
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			return told.Load() - before
 		}
 		if n := in(10*time.Second + time.Millisecond); n != 10 {

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 // TestPIDFileOfARunningProcessIsAnError checks that a daemon refuses to start if another process has locked its PID
 // file, and leaves the file unchanged.
 func TestPIDFileOfARunningProcessIsAnError(t *testing.T) {
+	testutil.Large(t)
 	path := filepath.Join(t.TempDir(), "run.pid")
 	held, err := takePIDFile(path)
 	testutil.OK(t, err)
@@ -33,10 +33,9 @@ func TestPIDFileOfARunningProcessIsAnError(t *testing.T) {
 }
 
 func TestStalePIDFileIsReplaced(t *testing.T) {
-	ended := exec.Command("true")
-	testutil.OK(t, ended.Run())
+	const ended = "99999999"            // No system has process IDs this high.
 	other := strconv.Itoa(os.Getppid()) // a running process that does not hold the lock
-	for _, text := range []string{strconv.Itoa(ended.Process.Pid), other, "", "\n"} {
+	for _, text := range []string{ended, other, "", "\n"} {
 		path := filepath.Join(t.TempDir(), "run.pid")
 		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))
 		p, err := takePIDFile(path)
@@ -75,31 +74,33 @@ func TestPIDFileDoesNotReplaceOtherFiles(t *testing.T) {
 
 // TestPIDFileHasOneHolder checks that exactly one of several concurrent attempts acquires a missing or stale PID file.
 func TestPIDFileHasOneHolder(t *testing.T) {
-	for _, before := range []string{"", "stale"} {
-		path := filepath.Join(t.TempDir(), "run.pid")
-		if before != "" {
-			testutil.OK(t, os.WriteFile(path, nil, 0o644))
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, before := range []string{"", "stale"} {
+			path := filepath.Join(t.TempDir(), "run.pid")
+			if before != "" {
+				testutil.OK(t, os.WriteFile(path, nil, 0o644))
+			}
+			var wg sync.WaitGroup
+			var mu sync.Mutex
+			var held []*pidFile
+			for range 8 {
+				wg.Go(func() {
+					if p, err := takePIDFile(path); err == nil {
+						mu.Lock()
+						held = append(held, p)
+						mu.Unlock()
+					}
+				})
+			}
+			wg.Wait()
+			if len(held) != 1 {
+				t.Errorf("got %d holders of the PID file, want 1", len(held))
+			}
+			for _, p := range held {
+				p.remove()
+			}
 		}
-		var wg sync.WaitGroup
-		var mu sync.Mutex
-		var held []*pidFile
-		for range 8 {
-			wg.Go(func() {
-				if p, err := takePIDFile(path); err == nil {
-					mu.Lock()
-					held = append(held, p)
-					mu.Unlock()
-				}
-			})
-		}
-		wg.Wait()
-		if len(held) != 1 {
-			t.Errorf("got %d holders of the PID file, want 1", len(held))
-		}
-		for _, p := range held {
-			p.remove()
-		}
-	}
+	})
 }
 
 func TestPIDFileOfAnotherIsNotRemoved(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -29,9 +28,7 @@ func listenInNewDirectory(t *testing.T, dir string) *adminSocket {
 // checkPrivateListener checks that the socket accepts connections, and that other users have no access to it.
 func checkPrivateListener(t *testing.T, socket *adminSocket) {
 	t.Helper()
-	conn, err := net.Dial("unix", socket.at.Path())
-	testutil.OK(t, err)
-	conn.Close()
+	testutil.Dial(t, "unix", socket.at.Path()).Close()
 	for _, path := range []string{socket.at.Path(), filepath.Dir(socket.at.Path())} {
 		info, err := os.Stat(path)
 		testutil.OK(t, err)
@@ -53,52 +50,60 @@ func checkNotCreatedAgain(t *testing.T, socket *adminSocket) {
 
 // TestDeletedDirectory checks that the socket returns, also if it is in the state directory, as in a container.
 func TestDeletedDirectory(t *testing.T) {
-	image := filepath.Join(t.TempDir(), "node")
-	for dir, stateDir := range map[string]string{filepath.Join(t.TempDir(), "n1"): "", image: image + "/"} {
-		t.Setenv("STATE_DIRECTORY", stateDir)
-		socket := listenInNewDirectory(t, dir)
-		for range 2 {
-			testutil.OK(t, os.RemoveAll(dir))
-			_, err := socket.listenAgain(t.Context())
-			testutil.OK(t, err)
-			checkPrivateListener(t, socket)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		image := filepath.Join(t.TempDir(), "node")
+		for dir, stateDir := range map[string]string{filepath.Join(t.TempDir(), "n1"): "", image: image + "/"} {
+			t.Setenv("STATE_DIRECTORY", stateDir)
+			socket := listenInNewDirectory(t, dir)
+			for range 2 {
+				testutil.OK(t, os.RemoveAll(dir))
+				_, err := socket.listenAgain(t.Context())
+				testutil.OK(t, err)
+				checkPrivateListener(t, socket)
+			}
 		}
-	}
+	})
 }
 
 func TestDeletedDirectoryOfService(t *testing.T) {
-	t.Setenv("STATE_DIRECTORY", t.TempDir())
-	dir := filepath.Join(t.TempDir(), "n1")
-	socket := listenInNewDirectory(t, dir)
-	testutil.OK(t, os.RemoveAll(dir))
-	checkNotCreatedAgain(t, socket)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		t.Setenv("STATE_DIRECTORY", t.TempDir())
+		dir := filepath.Join(t.TempDir(), "n1")
+		socket := listenInNewDirectory(t, dir)
+		testutil.OK(t, os.RemoveAll(dir))
+		checkNotCreatedAgain(t, socket)
+	})
 }
 
 // TestMovedDirectory checks that a directory can be moved back, first with the original socket and then with a new one.
 func TestMovedDirectory(t *testing.T) {
-	t.Setenv("STATE_DIRECTORY", "")
-	dir := filepath.Join(t.TempDir(), "n1")
-	socket := listenInNewDirectory(t, dir)
-	for range 2 {
-		testutil.OK(t, os.Rename(dir, dir+".old"))
-		checkNotCreatedAgain(t, socket)
-		testutil.OK(t, os.Rename(dir+".old", dir))
-		checkPrivateListener(t, socket)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		t.Setenv("STATE_DIRECTORY", "")
+		dir := filepath.Join(t.TempDir(), "n1")
+		socket := listenInNewDirectory(t, dir)
+		for range 2 {
+			testutil.OK(t, os.Rename(dir, dir+".old"))
+			checkNotCreatedAgain(t, socket)
+			testutil.OK(t, os.Rename(dir+".old", dir))
+			checkPrivateListener(t, socket)
 
-		testutil.OK(t, os.Remove(socket.at.Path()))
-		_, err := socket.listenAgain(t.Context())
-		testutil.OK(t, err)
-	}
+			testutil.OK(t, os.Remove(socket.at.Path()))
+			_, err := socket.listenAgain(t.Context())
+			testutil.OK(t, err)
+		}
+	})
 }
 
 // TestHiddenDirectory replaces the directory's parent, as a late mount does.
 func TestHiddenDirectory(t *testing.T) {
-	t.Setenv("STATE_DIRECTORY", "")
-	parent := t.TempDir()
-	socket := listenInNewDirectory(t, filepath.Join(parent, "n1"))
-	testutil.OK(t, os.Rename(parent, parent+".hidden"))
-	testutil.OK(t, os.Mkdir(parent, 0o700))
-	_, err := socket.listenAgain(t.Context())
-	testutil.OK(t, err)
-	checkPrivateListener(t, socket)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		t.Setenv("STATE_DIRECTORY", "")
+		parent := t.TempDir()
+		socket := listenInNewDirectory(t, filepath.Join(parent, "n1"))
+		testutil.OK(t, os.Rename(parent, parent+".hidden"))
+		testutil.OK(t, os.Mkdir(parent, 0o700))
+		_, err := socket.listenAgain(t.Context())
+		testutil.OK(t, err)
+		checkPrivateListener(t, socket)
+	})
 }

@@ -10,12 +10,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 func TestSignals(t *testing.T) {
+	testutil.Large(t)
 	nohup := hangupIgnored // If this test process ignores SIGHUP, the daemons that it starts ignore it too.
 	for _, c := range []struct {
 		name  string
@@ -80,23 +82,27 @@ func TestSignals(t *testing.T) {
 
 // TestHangupBeforeReady checks that a SIGHUP received during startup triggers the reload callback only after Ready.
 func TestHangupBeforeReady(t *testing.T) {
-	out := stuckOutput{entered: make(chan struct{}), release: make(chan struct{})}
-	close(out.release)
-	p := &Process{Log: testLog(t, new(strings.Builder)), output: out, ready: make(chan struct{})}
-	reloads := make(chan struct{}, 1)
-	p.OnHangup(func() { reloads <- struct{}{} })
-	stopped, done := (&Options{logFile: "log"}).signals(t.Context(), p)
-	defer done()
-	testutil.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
-	<-out.entered
-	if len(reloads) > 0 || stopped.Err() != nil {
-		t.Error("SIGHUP before Ready reloaded or stopped the service")
-	}
-	close(p.ready)
-	<-reloads
+	testutil.Bubble(t, func(t *testing.T) {
+		out := stuckOutput{entered: make(chan struct{}), release: make(chan struct{})}
+		close(out.release)
+		p := &Process{Log: testLog(t, new(strings.Builder)), output: out, ready: make(chan struct{})}
+		reloads := make(chan struct{}, 1)
+		p.OnHangup(func() { reloads <- struct{}{} })
+		stopped, done := (&Options{logFile: "log"}).signals(t.Context(), p)
+		defer done()
+		testutil.Signal(t, syscall.SIGHUP)
+		<-out.entered
+		synctest.Wait()
+		if len(reloads) > 0 || stopped.Err() != nil {
+			t.Error("SIGHUP before Ready reloaded or stopped the service")
+		}
+		close(p.ready)
+		<-reloads
+	})
 }
 
 func TestLogFileIsReopened(t *testing.T) {
+	testutil.Large(t)
 	dir := testutil.ShortDir(t)
 	log := filepath.Join(dir, "log")
 	pid := startDetachedTestd(t, dir, "-log-file", "log")
@@ -155,6 +161,7 @@ func TestSyslogHasTheLevelsAndNoTime(t *testing.T) {
 // TestSignalSentTwice checks that a stop signal repeated immediately, as timeout(1) does, still leads to a clean
 // shutdown.
 func TestSignalSentTwice(t *testing.T) {
+	testutil.Large(t)
 	for range 10 {
 		dir := testutil.ShortDir(t)
 		cmd := startTestd(t, dir, "-pidfile", "run.pid")

@@ -49,6 +49,7 @@ func TestSocketOwnerAndMode(t *testing.T) {
 }
 
 func TestSocketStaleOrLive(t *testing.T) {
+	testutil.Large(t)
 	dir := testutil.ShortDir(t)
 	path := filepath.Join(dir, "up.sock")
 	l, err := net.Listen("unix", path)
@@ -85,29 +86,31 @@ func TestSetOwnerAndModeRejectsLinks(t *testing.T) {
 
 // TestSocketLeavesOtherFilesUsable creates directories while sockets are being created, which changes the umask.
 func TestSocketLeavesOtherFilesUsable(t *testing.T) {
-	dir := testutil.ShortDir(t)
-	at := testutil.Address(t, "UNIX:"+filepath.Join(dir, "s"))
-	ctx, cancel := context.WithCancel(t.Context())
-	var sockets sync.WaitGroup
-	defer sockets.Wait()
-	sockets.Go(func() {
-		defer cancel()
-		for _, gid := range slices.Repeat([]int{-1, os.Getegid()}, 200) {
-			l, err := access{-1, gid, new(fs.FileMode(0o600))}.listen(ctx, at)
-			if err != nil {
-				t.Error(err)
-				return
+	testutil.SerialBubble(t, func(t *testing.T) {
+		dir := testutil.ShortDir(t)
+		at := testutil.Address(t, "UNIX:"+filepath.Join(dir, "s"))
+		ctx, cancel := context.WithCancel(t.Context())
+		var sockets sync.WaitGroup
+		defer sockets.Wait()
+		sockets.Go(func() {
+			defer cancel()
+			for _, gid := range slices.Repeat([]int{-1, os.Getegid()}, 200) {
+				l, err := access{-1, gid, new(fs.FileMode(0o600))}.listen(ctx, at)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				l.Close()
 			}
-			l.Close()
+		})
+		for other := filepath.Join(dir, "other"); ctx.Err() == nil; {
+			testutil.OK(t, os.Mkdir(other, 0o700))
+			info, err := os.Stat(other)
+			testutil.OK(t, err)
+			if info.Mode().Perm() != 0o700 {
+				t.Fatalf("a directory got the mode %v", info.Mode())
+			}
+			testutil.OK(t, os.Remove(other))
 		}
 	})
-	for other := filepath.Join(dir, "other"); ctx.Err() == nil; {
-		testutil.OK(t, os.Mkdir(other, 0o700))
-		info, err := os.Stat(other)
-		testutil.OK(t, err)
-		if info.Mode().Perm() != 0o700 {
-			t.Fatalf("a directory got the mode %v", info.Mode())
-		}
-		testutil.OK(t, os.Remove(other))
-	}
 }

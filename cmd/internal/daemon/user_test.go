@@ -96,6 +96,7 @@ func TestDropPrivileges(t *testing.T) {
 }
 
 func TestUnknownUser(t *testing.T) {
+	testutil.Large(t)
 	for user, want := range map[string]string{
 		"no-such-user":        `there is no user "no-such-user"`,
 		"4000000":             "use UID:GROUP",
@@ -110,6 +111,7 @@ func TestUnknownUser(t *testing.T) {
 }
 
 func TestOnlyRootCanSwitchUser(t *testing.T) {
+	testutil.Large(t)
 	needRoot(t)
 	cmd := testd(t, "/", "-user", "daemon", "-listen", "UNIX:/nonexistent/up.sock")
 	// The user "nobody" cannot access the test binary's directory, so run a copy.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/distcache/distcache/cmd/internal/daemon"
 	"github.com/distcache/distcache/internal/test/fronttest"
-	"github.com/distcache/distcache/internal/test/memnet"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/wire"
@@ -59,15 +58,12 @@ func connect(t *testing.T, s store.Records, db uint8) []*testClient {
 	resp2.call("SELECT", fmt.Sprint(db))
 	resp3.call("SELECT", fmt.Sprint(db))
 
-	network := new(memnet.Network)
-	l, err := network.Listen("127.0.0.1:0")
-	testutil.OK(t, err)
+	l := testutil.Listen(t, "tcp")
 	testutil.Serve(t, l, fronttest.InDatabase(servers.memcached, db))
 	memcached := func() fronttest.Client {
-		nc, err := network.Dial(t.Context(), l.Addr().String())
-		testutil.OK(t, err)
-		t.Cleanup(func() { nc.Close() })
-		return fronttest.Client{TB: t, Conn: nc}
+		nc := testutil.Dial(t, "tcp", l.Addr().String())
+		testutil.OK(t, nc.SetDeadline(time.Time{})) // The test takes longer than the deadline.
+		return fronttest.Client{TB: t, Conn: testutil.LimitReads(t, nc)}
 	}
 
 	clients := []*testClient{

@@ -23,7 +23,7 @@ func TestLatencyIsPerRequest(t *testing.T) {
 		"transaction": "MULTI\r\n" + strings.Repeat("SET a b\r\n", 20) + "EXEC\r\n",
 		"script":      "EVAL \"for i = 1, 20 do redis.call('set', 'a', 'b') end\" 0\r\n",
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			opts, _, err := parseFlags("-redis", "IP:1")
 			testutil.OK(t, err)
 			records, registry := store.NewMemory(0), prometheus.NewRegistry()

@@ -200,15 +200,13 @@ func TestProtocolsMatchModel(t *testing.T) {
 }
 
 func protocolsMatchModel(t *testing.T, db uint8) {
-	t.Run("memory", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			m := store.NewMemory(0)
-			t.Cleanup(func() { m.Close() })
-			// Advance the clock in steps of 3 s, so that it never lands exactly on the end of a 10 s TTL.
-			compareWithModel(t, m, db, 50, func() { time.Sleep(3 * time.Second) })
-		})
+	testutil.RunBubble(t, "memory", func(t *testing.T) {
+		m := store.NewMemory(0)
+		t.Cleanup(func() { m.Close() })
+		// Advance the clock in steps of 3 s, so that it never lands exactly on the end of a 10 s TTL.
+		compareWithModel(t, m, db, 50, func() { synctest.Sleep(3 * time.Second) })
 	})
-	t.Run("raftstore", func(t *testing.T) {
+	testutil.RunBubble(t, "raftstore", func(t *testing.T) {
 		s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1"})
 		testutil.OK(t, err)
 		t.Cleanup(func() { s.Close() })

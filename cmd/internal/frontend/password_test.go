@@ -72,57 +72,63 @@ func (p protectedServer) acceptsOnly(passwords ...string) {
 }
 
 func TestPasswordsChangeStepByStep(t *testing.T) {
-	p := startProtected(t, "b-secret\nalso-accept a-secret\nc-secret\n")
-	p.acceptsOnly("a-secret", "b-secret")
-	p.write("c-secret\nalso-accept b-secret\n")
-	p.reload("passwords=2")
-	p.acceptsOnly("b-secret", "c-secret")
-	p.write("c-secret\n")
-	p.reload("passwords=1")
-	p.acceptsOnly("c-secret")
-	p.write("a-secret\n") // This password was current at the start, but no longer is.
-	p.reload("none of the current passwords")
-	p.acceptsOnly("c-secret")
+	testutil.Bubble(t, func(t *testing.T) {
+		p := startProtected(t, "b-secret\nalso-accept a-secret\nc-secret\n")
+		p.acceptsOnly("a-secret", "b-secret")
+		p.write("c-secret\nalso-accept b-secret\n")
+		p.reload("passwords=2")
+		p.acceptsOnly("b-secret", "c-secret")
+		p.write("c-secret\n")
+		p.reload("passwords=1")
+		p.acceptsOnly("c-secret")
+		p.write("a-secret\n") // This password was current at the start, but no longer is.
+		p.reload("none of the current passwords")
+		p.acceptsOnly("c-secret")
+	})
 }
 
 // TestReloadRecognizesACutPassword checks a remainder that is too long to be refused for its length.
 func TestReloadRecognizesACutPassword(t *testing.T) {
-	p := startProtected(t, "b-secret\nalso-accept a-secret-too")
-	p.reload("passwords=2")
-	p.write("b-secret\nalso-accept a-secret")
-	p.reload(":2: the line seems to be cut off")
-	p.acceptsOnly("b-secret")
-	p.write("b-secret\nalso-accept a-secret\n")
-	p.reload("passwords=2")
-	p.acceptsOnly("a-secret", "b-secret")
+	testutil.Bubble(t, func(t *testing.T) {
+		p := startProtected(t, "b-secret\nalso-accept a-secret-too")
+		p.reload("passwords=2")
+		p.write("b-secret\nalso-accept a-secret")
+		p.reload(":2: the line seems to be cut off")
+		p.acceptsOnly("b-secret")
+		p.write("b-secret\nalso-accept a-secret\n")
+		p.reload("passwords=2")
+		p.acceptsOnly("a-secret", "b-secret")
+	})
 }
 
 func TestUnusableFileKeepsThePasswords(t *testing.T) {
-	const both = "b-secret\nalso-accept a-secret\n"
-	writing := func(text string) func(protectedServer) {
-		return func(p protectedServer) { p.write(text) }
-	}
-	for want, spoil := range map[string]func(protectedServer){
-		"none of the current passwords":     writing("b-secret\n"),
-		"also-accept OLD":                   writing("b-secret\nalso-accept a\n"),
-		":2: the line seems to be cut off":  writing("a-secret\nalso-accept a"),
-		"is empty":                          writing(""),
-		"has 9 passwords; the maximum is 8": writing(both + strings.Repeat("also-accept c-secret\n", 7)),
-		":3: the password is 513 bytes":     writing(both + "also-accept " + strings.Repeat("x", 513)),
-		"chmod 600": func(p protectedServer) {
-			p.write(both)
-			testutil.OK(t, os.Chmod(p.path, 0o644))
-		},
-		"no such file": func(p protectedServer) { testutil.OK(t, os.Remove(p.path)) },
-		"not a regular file": func(p protectedServer) {
-			testutil.OK(t, os.Remove(p.path))
-			testutil.OK(t, syscall.Mkfifo(p.path, 0o600))
-		},
-	} {
-		p := startProtected(t, "a-secret\n")
-		spoil(p)
-		p.reload(want)
-		p.reload("keeping the current passwords") // The refused file has not become the current one.
-		p.acceptsOnly("a-secret")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		const both = "b-secret\nalso-accept a-secret\n"
+		writing := func(text string) func(protectedServer) {
+			return func(p protectedServer) { p.write(text) }
+		}
+		for want, spoil := range map[string]func(protectedServer){
+			"none of the current passwords":     writing("b-secret\n"),
+			"also-accept OLD":                   writing("b-secret\nalso-accept a\n"),
+			":2: the line seems to be cut off":  writing("a-secret\nalso-accept a"),
+			"is empty":                          writing(""),
+			"has 9 passwords; the maximum is 8": writing(both + strings.Repeat("also-accept c-secret\n", 7)),
+			":3: the password is 513 bytes":     writing(both + "also-accept " + strings.Repeat("x", 513)),
+			"chmod 600": func(p protectedServer) {
+				p.write(both)
+				testutil.OK(t, os.Chmod(p.path, 0o644))
+			},
+			"no such file": func(p protectedServer) { testutil.OK(t, os.Remove(p.path)) },
+			"not a regular file": func(p protectedServer) {
+				testutil.OK(t, os.Remove(p.path))
+				testutil.OK(t, syscall.Mkfifo(p.path, 0o600))
+			},
+		} {
+			p := startProtected(t, "a-secret\n")
+			spoil(p)
+			p.reload(want)
+			p.reload("keeping the current passwords") // The refused file has not become the current one.
+			p.acceptsOnly("a-secret")
+		}
+	})
 }

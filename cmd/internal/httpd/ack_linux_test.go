@@ -11,15 +11,17 @@ import (
 )
 
 func TestHandshakeIsAcknowledged(t *testing.T) {
-	s := New(http.NotFoundHandler(), slog.New(slog.DiscardHandler), testutil.Timeout)
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	defer s.http.Close()
-	testutil.WantHandshakeAcknowledged(t, func(l net.Listener) {
-		serving.Go(func() {
-			if err := s.Serve(l); err != nil {
-				t.Error(err)
-			}
+	testutil.Bubble(t, func(t *testing.T) {
+		s := New(http.NotFoundHandler(), slog.New(slog.DiscardHandler), testutil.Timeout)
+		var serving sync.WaitGroup
+		defer serving.Wait()
+		defer s.http.Close()
+		testutil.WantHandshakeAcknowledged(t, func(l net.Listener) {
+			serving.Go(func() {
+				if err := s.Serve(l); err != nil {
+					t.Error(err)
+				}
+			})
 		})
 	})
 }

@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/system"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
@@ -38,8 +40,7 @@ func get(t *testing.T, network, at, path string) (int, error) {
 	t.Helper()
 	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, network, at)
+			return system.Current().Dial(ctx, network, at)
 		}}}
 	r, err := client.Get("http://127.0.0.1" + path)
 	if err != nil {
@@ -60,14 +61,12 @@ func TestManyIdleConnections(t *testing.T) {
 			"idle after":  "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n",
 			"half a body": "POST /x HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 10\r\n\r\nabc",
 		} {
-			t.Run(network+" "+what, func(t *testing.T) {
+			testutil.RunBubble(t, network+" "+what, func(t *testing.T) {
 				at := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					io.WriteString(w, "ok")
 				}))
 				for range 5 * maxConns {
-					c, err := net.Dial(network, at[network])
-					testutil.OK(t, err)
-					t.Cleanup(func() { c.Close() })
+					c := testutil.Dial(t, network, at[network])
 					io.WriteString(c, sent)
 				}
 				for range 10 {
@@ -83,47 +82,50 @@ func TestManyIdleConnections(t *testing.T) {
 // TestManyRequests checks that at the limit of concurrent requests, the server rejects new requests but still serves
 // health checks, metrics and the local socket.
 func TestManyRequests(t *testing.T) {
-	begun, end := make(chan struct{}, 2*maxConns), make(chan struct{})
-	all := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/long" {
-			begun <- struct{}{}
-			<-end
+	testutil.Bubble(t, func(t *testing.T) {
+		begun, end := make(chan struct{}, 2*maxConns), make(chan struct{})
+		all := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/long" {
+				begun <- struct{}{}
+				<-end
+			}
+		}))
+		at := all["tcp"]
+		ended := make(chan string, maxBusy)
+		for range maxBusy {
+			go func() {
+				code, err := get(t, "tcp", at, "/long")
+				ended <- fmt.Sprint(code, err)
+			}()
 		}
-	}))
-	at := all["tcp"]
-	ended := make(chan string, maxBusy)
-	for range maxBusy {
-		go func() {
-			code, err := get(t, "tcp", at, "/long")
-			ended <- fmt.Sprint(code, err)
-		}()
-	}
-	for range maxBusy {
-		<-begun
-	}
-	for path, want := range map[string]int{
-		"/v1/status": http.StatusServiceUnavailable, "/healthz": 200, "/readyz": 200, "/metrics": 200,
-		"/v1/profile/heap": 200,
-	} {
-		if code, err := get(t, "tcp", at, path); err != nil || code != want {
-			t.Errorf("%s: %d, %v; want %d", path, code, err, want)
+		for range maxBusy {
+			<-begun
 		}
-	}
-	if code, err := get(t, "unix", all["unix"], "/v1/status"); err != nil || code != http.StatusOK {
-		t.Fatalf("on the local socket: %d, %v", code, err)
-	}
-	if got := <-ended; strings.HasPrefix(got, "200") {
-		t.Errorf("the request that made room for the local request got %s", got)
-	}
-	close(end)
-	for range maxBusy - 1 {
-		if got := <-ended; !strings.HasPrefix(got, "200") {
-			t.Errorf("in-flight request: got %s, want 200", got)
+		synctest.Wait()
+		for path, want := range map[string]int{
+			"/v1/status": http.StatusServiceUnavailable, "/healthz": 200, "/readyz": 200, "/metrics": 200,
+			"/v1/profile/heap": 200,
+		} {
+			if code, err := get(t, "tcp", at, path); err != nil || code != want {
+				t.Errorf("%s: %d, %v; want %d", path, code, err, want)
+			}
 		}
-	}
-	if code, err := get(t, "tcp", at, "/v1/status"); err != nil || code != http.StatusOK {
-		t.Errorf("afterwards: %d, %v", code, err)
-	}
+		if code, err := get(t, "unix", all["unix"], "/v1/status"); err != nil || code != http.StatusOK {
+			t.Fatalf("on the local socket: %d, %v", code, err)
+		}
+		if got := <-ended; strings.HasPrefix(got, "200") {
+			t.Errorf("the request that made room for the local request got %s", got)
+		}
+		close(end)
+		for range maxBusy - 1 {
+			if got := <-ended; !strings.HasPrefix(got, "200") {
+				t.Errorf("in-flight request: got %s, want 200", got)
+			}
+		}
+		if code, err := get(t, "tcp", at, "/v1/status"); err != nil || code != http.StatusOK {
+			t.Errorf("afterwards: %d, %v", code, err)
+		}
+	})
 }
 
 // stuckListener is a net.Listener that returns the connections that the test sends on its channel. The test uses it to
@@ -144,15 +146,17 @@ func (l stuckListener) Close() error { close(l.conns); return nil }
 
 // TestStuckConnection checks that Shutdown returns even if closing a client's TLS connection would block.
 func TestStuckConnection(t *testing.T) {
-	s := New(http.NotFoundHandler(), slog.New(slog.DiscardHandler), time.Second)
-	ours, theirs := net.Pipe()
-	defer ours.Close()
-	c := testutil.NewStuckTLS(theirs)
-	l := stuckListener{conns: make(chan net.Conn, 1)}
-	l.conns <- c
-	go s.Serve(l)
-	<-c.Stuck
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	testutil.Returns(t, "stopping the server", func() { s.Shutdown(ctx) })
+	testutil.Bubble(t, func(t *testing.T) {
+		s := New(http.NotFoundHandler(), slog.New(slog.DiscardHandler), time.Second)
+		ours, theirs := net.Pipe()
+		defer ours.Close()
+		c := testutil.NewStuckTLS(theirs)
+		l := stuckListener{conns: make(chan net.Conn, 1)}
+		l.conns <- c
+		go s.Serve(l)
+		<-c.Stuck
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		testutil.Returns(t, "stopping the server", func() { s.Shutdown(ctx) })
+	})
 }

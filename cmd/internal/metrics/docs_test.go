@@ -94,76 +94,80 @@ func matches(labels map[string]string, matcher []string) bool {
 }
 
 func TestAlertsNameMetricsThatExist(t *testing.T) {
-	b, err := os.ReadFile(testutil.SourcePath("docs/alerts.yml"))
-	testutil.OK(t, err)
-	var file struct {
-		Groups []struct {
-			Name  string
-			Rules []struct {
-				Alert       string
-				Expr        string
-				For         string
-				Labels      map[string]string
-				Annotations map[string]string
+	testutil.Bubble(t, func(t *testing.T) {
+		b, err := os.ReadFile(testutil.SourcePath("docs/alerts.yml"))
+		testutil.OK(t, err)
+		var file struct {
+			Groups []struct {
+				Name  string
+				Rules []struct {
+					Alert       string
+					Expr        string
+					For         string
+					Labels      map[string]string
+					Annotations map[string]string
+				}
 			}
 		}
-	}
-	d := yaml.NewDecoder(strings.NewReader(string(b)))
-	d.KnownFields(true)
-	testutil.OK(t, d.Decode(&file))
-	samples := exposedSamples(t)
-	rules := 0
-	for _, g := range file.Groups {
-		for _, r := range g.Rules {
-			rules++
-			checkExpr(t.Errorf, r.Alert, r.Expr, samples)
-			if r.Alert == "" || r.Labels["severity"] == "" ||
-				r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
-				t.Errorf("alert %q lacks a severity, a summary or a description", r.Alert)
+		d := yaml.NewDecoder(strings.NewReader(string(b)))
+		d.KnownFields(true)
+		testutil.OK(t, d.Decode(&file))
+		samples := exposedSamples(t)
+		rules := 0
+		for _, g := range file.Groups {
+			for _, r := range g.Rules {
+				rules++
+				checkExpr(t.Errorf, r.Alert, r.Expr, samples)
+				if r.Alert == "" || r.Labels["severity"] == "" ||
+					r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
+					t.Errorf("alert %q lacks a severity, a summary or a description", r.Alert)
+				}
 			}
 		}
-	}
-	if rules == 0 {
-		t.Error("there are no rules")
-	}
+		if rules == 0 {
+			t.Error("there are no rules")
+		}
+	})
 }
 
 func TestDashboardNamesMetricsThatExist(t *testing.T) {
-	b, err := os.ReadFile(testutil.SourcePath("docs/grafana-dashboard.json"))
-	testutil.OK(t, err)
-	var board struct {
-		Panels []struct {
-			ID      int
-			Type    string
-			Title   string
-			GridPos struct{ X, Y, W, H int }
-			Targets []struct{ Expr string }
+	testutil.Bubble(t, func(t *testing.T) {
+		b, err := os.ReadFile(testutil.SourcePath("docs/grafana-dashboard.json"))
+		testutil.OK(t, err)
+		var board struct {
+			Panels []struct {
+				ID      int
+				Type    string
+				Title   string
+				GridPos struct{ X, Y, W, H int }
+				Targets []struct{ Expr string }
+			}
+			Templating struct{ List []struct{ Name string } }
 		}
-		Templating struct{ List []struct{ Name string } }
-	}
-	testutil.OK(t, json.Unmarshal(b, &board))
-	samples := exposedSamples(t)
-	ids := map[int]bool{}
-	queries := 0
-	for _, p := range board.Panels {
-		if ids[p.ID] {
-			t.Errorf("panel %q has a duplicate id", p.Title)
+		testutil.OK(t, json.Unmarshal(b, &board))
+		samples := exposedSamples(t)
+		ids := map[int]bool{}
+		queries := 0
+		for _, p := range board.Panels {
+			if ids[p.ID] {
+				t.Errorf("panel %q has a duplicate id", p.Title)
+			}
+			ids[p.ID] = true
+			if p.GridPos.X+p.GridPos.W > 24 {
+				t.Errorf("panel %q is wider than the grid", p.Title)
+			}
+			if p.Type != "row" && len(p.Targets) == 0 {
+				t.Errorf("panel %q shows nothing", p.Title)
+			}
+			for i, target := range p.Targets {
+				queries++
+				checkExpr(t.Errorf, fmt.Sprintf("panel %q, query %d", p.Title, i+1), target.Expr, samples)
+			}
 		}
-		ids[p.ID] = true
-		if p.GridPos.X+p.GridPos.W > 24 {
-			t.Errorf("panel %q is wider than the grid", p.Title)
+		if queries == 0 {
+			t.Error("there are no queries")
 		}
-		if p.Type != "row" && len(p.Targets) == 0 {
-			t.Errorf("panel %q shows nothing", p.Title)
-		}
-		for i, target := range p.Targets {
-			queries++
-			checkExpr(t.Errorf, fmt.Sprintf("panel %q, query %d", p.Title, i+1), target.Expr, samples)
-		}
-	}
-	if queries == 0 {
-		t.Error("there are no queries")
-	}
+	})
 }
 
 // TestGuideScrapesOftenEnoughForDashboard checks that the dashboard's rates have data with the guide's Prometheus
@@ -201,22 +205,24 @@ func TestGuideScrapesOftenEnoughForDashboard(t *testing.T) {
 // TestCheckFindsMistakes checks that checkExpr rejects unknown metrics, labels and label values, and accepts valid
 // ones.
 func TestCheckFindsMistakes(t *testing.T) {
-	samples := map[string][]map[string]string{"distcache_x": {{"role": "leader"}}, "up": {{}}}
-	for expr, good := range map[string]bool{
-		`distcache_x{role="leader"}`:                    true,
-		`sum by (role) (distcache_x{role=~"a|leader"})`: true,
-		`distcache_y`:                                    false,
-		`distcache_x{role="boss"}`:                       false,
-		`distcache_x{rank="leader"}`:                     false,
-		`sum by (rank) (distcache_x)`:                    false,
-		`up{role="leader"}`:                              false,
-		`up{job="distcache"}`:                            true,
-		`max by (job) (distcache_x{job=~"$job"}) > 0.01`: true,
-	} {
-		mistakes := 0
-		checkExpr(func(string, ...any) { mistakes++ }, "", expr, samples)
-		if good != (mistakes == 0) {
-			t.Errorf("%s: %d mistakes found", expr, mistakes)
+	testutil.Bubble(t, func(t *testing.T) {
+		samples := map[string][]map[string]string{"distcache_x": {{"role": "leader"}}, "up": {{}}}
+		for expr, good := range map[string]bool{
+			`distcache_x{role="leader"}`:                    true,
+			`sum by (role) (distcache_x{role=~"a|leader"})`: true,
+			`distcache_y`:                                    false,
+			`distcache_x{role="boss"}`:                       false,
+			`distcache_x{rank="leader"}`:                     false,
+			`sum by (rank) (distcache_x)`:                    false,
+			`up{role="leader"}`:                              false,
+			`up{job="distcache"}`:                            true,
+			`max by (job) (distcache_x{job=~"$job"}) > 0.01`: true,
+		} {
+			mistakes := 0
+			checkExpr(func(string, ...any) { mistakes++ }, "", expr, samples)
+			if good != (mistakes == 0) {
+				t.Errorf("%s: %d mistakes found", expr, mistakes)
+			}
 		}
-	}
+	})
 }

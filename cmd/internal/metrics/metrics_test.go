@@ -123,63 +123,68 @@ func scrape(t *testing.T, reg *prometheus.Registry) string {
 }
 
 func TestNamesFollowTheConventions(t *testing.T) {
-	for name, reg := range map[string]*prometheus.Registry{"server": serverRegistry(t), "proxy": proxyRegistry(t)} {
-		problems, err := promtest.GatherAndLint(reg)
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		for name, reg := range map[string]*prometheus.Registry{"server": serverRegistry(t), "proxy": proxyRegistry(t)} {
+			problems, err := promtest.GatherAndLint(reg)
+			if err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			for _, p := range problems {
+				t.Errorf("%s: %s: %s", name, p.Metric, p.Text)
+			}
 		}
-		for _, p := range problems {
-			t.Errorf("%s: %s: %s", name, p.Metric, p.Text)
-		}
-	}
+	})
 }
 
 func TestServerMetricsCount(t *testing.T) {
-	text := scrape(t, serverRegistry(t))
-	for _, want := range []string{
-		`distcache_requests_total{operation="add",status="ok"} 1`,
-		`distcache_requests_total{operation="get",status="ok"} 1`,
-		`distcache_requests_total{operation="have",status="not_ok"} 1`,
-		`distcache_requests_total{operation="remove",status="matching_session"} 0`,
-		`distcache_request_duration_seconds_count{operation="get"} 1`,
-		`distcache_connections_accepted_total 1`,
-		`distcache_sessions 1`,
-		`distcache_sessions_limit 1000`,
-		`distcache_sessions_expired_total 0`,
-		`distcache_sessions_evicted_total 0`,
-		`distcache_feed_missed_total 0`,
-		`distcache_feed_watchers 0`,
-		`distcache_connections_limit `,
-		`distcache_raft_has_leader 1`,
-		`distcache_raft_role{role="leader"} 1`,
-		`distcache_raft_role{role="follower"} 0`,
-		`distcache_raft_members{kind="voter"} 1`,
-		`distcache_batch_operations_bucket{le="1"} `,
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%s is missing", want)
+	testutil.Bubble(t, func(t *testing.T) {
+		text := scrape(t, serverRegistry(t))
+		for _, want := range []string{
+			`distcache_requests_total{operation="add",status="ok"} 1`,
+			`distcache_requests_total{operation="get",status="ok"} 1`,
+			`distcache_requests_total{operation="have",status="not_ok"} 1`,
+			`distcache_requests_total{operation="remove",status="matching_session"} 0`,
+			`distcache_request_duration_seconds_count{operation="get"} 1`,
+			`distcache_connections_accepted_total 1`,
+			`distcache_sessions 1`,
+			`distcache_sessions_limit 1000`,
+			`distcache_sessions_expired_total 0`,
+			`distcache_sessions_evicted_total 0`,
+			`distcache_feed_missed_total 0`,
+			`distcache_feed_watchers 0`,
+			`distcache_connections_limit `,
+			`distcache_raft_has_leader 1`,
+			`distcache_raft_role{role="leader"} 1`,
+			`distcache_raft_role{role="follower"} 0`,
+			`distcache_raft_members{kind="voter"} 1`,
+			`distcache_batch_operations_bucket{le="1"} `,
+		} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s is missing", want)
+			}
 		}
-	}
-	// On a slow machine there may have been several elections.
-	if !regexp.MustCompile(`(?m)^distcache_raft_leader_changes_total [1-9]`).MatchString(text) {
-		t.Error("no leader was counted")
-	}
+		// On a slow machine there may have been several elections.
+		if !regexp.MustCompile(`(?m)^distcache_raft_leader_changes_total [1-9]`).MatchString(text) {
+			t.Error("no leader was counted")
+		}
+	})
 }
 
 func TestUpstreamMetrics(t *testing.T) {
-	since := time.Unix(1700000000, 500e6)
-	status := proxy.Status{
-		Servers: []proxy.ServerStatus{
-			{Name: "IP:a:1", State: proxy.Ready, Used: true, InFlight: 7, Since: since},
-			{Name: "IP:b:1", State: proxy.Foreign, Since: since},
-			{Name: "IP:c:1", State: proxy.Down, Since: since, Error: "refused"},
-			{Name: "IP:a:1", State: proxy.Ready},
-		},
-		Refused: 1, Again: 2, Unknown: 3,
-	}
-	reg := prometheus.NewRegistry()
-	upstream.Add(reg, func() proxy.Status { return status })
-	want := `
+	testutil.Bubble(t, func(t *testing.T) {
+		since := time.Unix(1700000000, 500e6)
+		status := proxy.Status{
+			Servers: []proxy.ServerStatus{
+				{Name: "IP:a:1", State: proxy.Ready, Used: true, InFlight: 7, Since: since},
+				{Name: "IP:b:1", State: proxy.Foreign, Since: since},
+				{Name: "IP:c:1", State: proxy.Down, Since: since, Error: "refused"},
+				{Name: "IP:a:1", State: proxy.Ready},
+			},
+			Refused: 1, Again: 2, Unknown: 3,
+		}
+		reg := prometheus.NewRegistry()
+		upstream.Add(reg, func() proxy.Status { return status })
+		want := `
 # HELP distcache_proxy_requests_refused_total Requests that failed with DISCONNECTED because no server was available.
 # TYPE distcache_proxy_requests_refused_total counter
 distcache_proxy_requests_refused_total 1
@@ -220,7 +225,8 @@ distcache_upstream_used{server="IP:a:1"} 1
 distcache_upstream_used{server="IP:b:1"} 0
 distcache_upstream_used{server="IP:c:1"} 0
 `
-	testutil.OK(t, promtest.GatherAndCompare(reg, strings.NewReader(want)))
+		testutil.OK(t, promtest.GatherAndCompare(reg, strings.NewReader(want)))
+	})
 }
 
 // TestLatencyIgnoresOtherOperations checks that an unknown operation code from a client neither creates a label value

@@ -6,11 +6,14 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestProcessOutlivesTheCallersThread checks that a process survives the thread that has called Start. The Go runtime
 // ends a thread when a goroutine that is locked to it returns.
 func TestProcessOutlivesTheCallersThread(t *testing.T) {
+	testutil.Large(t)
 	p := &Process{Name: "sleep", Command: []string{"sleep", "600"}}
 	p.KillOnCleanup(t)
 	var err error

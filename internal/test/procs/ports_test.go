@@ -17,6 +17,7 @@ import (
 // TestFreeAddressesOfSeveralProcesses checks that FreeAddresses never returns the same address in two concurrent
 // processes.
 func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
+	testutil.Large(t)
 	const each = 10
 	if os.Getenv("PROCS_TEST_ADDRESSES") != "" {
 		list, err := FreeAddresses(each)
@@ -69,6 +70,7 @@ func addressesOfOtherProcess(t *testing.T) []string {
 // TestFreeAddressesWhileProcessesStart checks that an address can be used at once, although child processes hold
 // all open sockets between fork and exec.
 func TestFreeAddressesWhileProcessesStart(t *testing.T) {
+	testutil.Large(t)
 	var starters sync.WaitGroup
 	t.Cleanup(starters.Wait)
 	for range 4 {

@@ -48,6 +48,7 @@ func exitsWithin(t *testing.T, pidfd int, within time.Duration) bool {
 
 // TestServersDieWithParent checks that child processes exit when their parent is killed.
 func TestServersDieWithParent(t *testing.T) {
+	testutil.Large(t)
 	self, err := os.Executable()
 	testutil.OK(t, err)
 	cmd := exec.Command(self)
@@ -76,6 +77,7 @@ func TestServersDieWithParent(t *testing.T) {
 
 // TestDiedQuotesOutput checks that the error from Died includes the exit status and the output of the process.
 func TestDiedQuotesOutput(t *testing.T) {
+	testutil.Large(t)
 	p := Process{Name: "n1", Command: []string{"sh", "-c", "echo the disk is full; exit 3"}}
 	testutil.OK(t, p.Start())
 	if status, err := p.Wait(t.Context()); status != 3 || err != nil {
@@ -87,6 +89,7 @@ func TestDiedQuotesOutput(t *testing.T) {
 }
 
 func TestKill(t *testing.T) {
+	testutil.Large(t)
 	p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
 	p.Kill() // does nothing, since the process is not running yet
 	testutil.OK(t, p.Start())
@@ -100,6 +103,7 @@ func TestKill(t *testing.T) {
 // TestStopRightAfterStart checks that Stop succeeds if SIGTERM kills a process that has not finished starting, but
 // fails if SIGTERM kills a process that has already printed output.
 func TestStopRightAfterStart(t *testing.T) {
+	testutil.Large(t)
 	p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
 	testutil.OK(t, p.Start())
 	testutil.OK(t, p.Stop())

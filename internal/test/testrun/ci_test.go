@@ -19,6 +19,7 @@ done
 
 // TestCIFailsWithAnyStage checks that .ci/run runs each target, and reports its failure even from the background.
 func TestCIFailsWithAnyStage(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "bash", "nice")
 	dir := filepath.Join(t.TempDir(), ".ci")
 	testutil.OK(t, os.Mkdir(dir, 0o755))

@@ -23,7 +23,14 @@ type AckProbe struct {
 
 // NewAckProbe returns an AckProbe that reads and writes nc.
 func NewAckProbe(t testing.TB, nc net.Conn) *AckProbe {
-	p := &AckProbe{Conn: nc, t: t, idle: Dial(t, "tcp", Listen(t, "tcp").Addr().String()).(*net.TCPConn)}
+	// The idle socket is real even in a bubble, where nothing ever waits for it.
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	OK(t, err)
+	t.Cleanup(func() { l.Close() })
+	idle, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+	OK(t, err)
+	t.Cleanup(func() { idle.Close() })
+	p := &AckProbe{Conn: nc, t: t, idle: idle}
 	p.control(func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) })
 	return p
 }

@@ -58,6 +58,7 @@ func expensiveChain(t *testing.T, n int) tls.Certificate {
 // TestCostlyCertificates checks that a node rejects a chain of 101 certificates because of its length, so that an
 // unauthenticated peer cannot make the node spend much CPU time on verification.
 func TestCostlyCertificates(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t)
 	victim, sent := cluster.servers[0], expensiveChain(t, 100)
 	cfg := &tls.Config{InsecureSkipVerify: true,

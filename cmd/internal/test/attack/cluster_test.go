@@ -6,6 +6,7 @@ package attack
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -65,12 +66,19 @@ func scaled(n int) int {
 // that their results depend on how much CPU time the attacked process gets.
 func onlyWithMakeAttack(t *testing.T) {
 	t.Helper()
+	testutil.Large(t)
 	if os.Getenv("DISTCACHE_ATTACK") == "" {
 		t.Skip(`this test needs an idle machine: run "make attack"`)
 	}
 }
 
-func TestMain(m *testing.M) { testutil.Around(m, cluster.start, cluster.stop) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if testing.Short() { // All tests of this package are large, so none will need the cluster.
+		os.Exit(m.Run())
+	}
+	testutil.Around(m, cluster.start, cluster.stop)
+}
 
 func (f *testCluster) stop() {
 	f.servers.Kill()

@@ -82,6 +82,7 @@ func TestFloodOfConnections(t *testing.T) {
 // TestHalfOpenHandshakes checks that clients with certificates can still connect while the client port is flooded with
 // connections that never complete a TLS handshake.
 func TestHalfOpenHandshakes(t *testing.T) {
+	testutil.Large(t)
 	free, err := procs.FreeAddresses(1)
 	testutil.OK(t, err)
 	p := &procs.Process{Name: "few", Command: []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh",

@@ -33,6 +33,7 @@ func httpClient(t *testing.T, network, at string, cfg *tls.Config) *http.Client 
 // TestHalfOpenAdminRequests checks that an admin listener serves health checks despite many idle connections and
 // incomplete requests.
 func TestHalfOpenAdminRequests(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t)
 	victim := cluster.servers[0]
 	watch := loadCert(t, "ca", "watch").Client(tlsconf.ClientOptions{Host: "127.0.0.1", Roles: tlsconf.Roles})
@@ -131,6 +132,7 @@ func TestIncompleteRequests(t *testing.T) {
 // TestCrossSiteRequests checks that a malicious web page cannot use an administrator's browser to call the admin API,
 // either by DNS rebinding or by a cross-origin request that carries the browser's client certificate.
 func TestCrossSiteRequests(t *testing.T) {
+	testutil.Large(t)
 	host, err := os.Hostname()
 	testutil.OK(t, err)
 	ask := func(c *http.Client, r *http.Request) {

@@ -92,6 +92,7 @@ func asJSON(t *testing.T, v map[string]any) []byte {
 // TestNonMemberRequests checks that a node with a valid certificate that is not a cluster member cannot execute
 // requests, and learns nothing about the stored sessions or the nodes' state.
 func TestNonMemberRequests(t *testing.T) {
+	testutil.Large(t)
 	w := expectUnharmed(t)
 	leader, others := cluster.findLeader(t)
 	m := outsider(t)
@@ -212,6 +213,7 @@ func TestForgedJoins(t *testing.T) {
 // TestOutsiderCannotBootstrap checks that a node with a valid certificate cannot take part in bootstrapping a cluster
 // unless it is in the -cluster list.
 func TestOutsiderCannotBootstrap(t *testing.T) {
+	testutil.Large(t)
 	servers, _, _, err := cluster.newNodes(t.TempDir())
 	testutil.OK(t, err)
 	start := func(s *daemons.Server) {
@@ -250,6 +252,7 @@ func TestOutsiderCannotBootstrap(t *testing.T) {
 // TestRogueMemberCannotRemoveNodes checks that a compromised member cannot make the leader remove healthy nodes, which
 // would shut those nodes down.
 func TestRogueMemberCannotRemoveNodes(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t)
 	leader, others := cluster.findLeader(t)
 	m := rogueNode{t, others[0].Name, serverID(t, others[0])}

@@ -104,6 +104,7 @@ func outsider(t *testing.T) rogueNode { return rogueNode{t, "n9", "n9/00000009"}
 // TestForgedRequests checks that nodes reject Raft requests that contain undecodable entries, would overwrite committed
 // entries, or come from a non-member.
 func TestForgedRequests(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	for _, victim := range victims {
@@ -191,6 +192,7 @@ func TestHugeRequests(t *testing.T) {
 // TestHugeSnapshot checks that a node rejects a snapshot that announces an impossible size, and does not install a 2
 // GiB snapshot of zeros.
 func TestHugeSnapshot(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t)
 	m, victims := rogueMember(t)
 	for _, victim := range victims {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 )
@@ -41,6 +42,7 @@ var (
 // TestUnauthorizedPeers checks that the peer port sends no data to anyone who lacks a matching node certificate from
 // this cluster's CA, and that the node logs the reason.
 func TestUnauthorizedPeers(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t)
 	victim := cluster.servers[0]
 	for _, s := range []struct {

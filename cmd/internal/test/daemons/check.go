@@ -12,8 +12,8 @@ import (
 // CheckSettings runs the command of p, a dc_server or a dc_client, with -check. It fails the test if the program
 // refuses its settings. It does not start p.
 //
-// A quick test calls it for the nodes of a long test that needs QEMU or root. Such a long test is seldom run, so a new
-// default could otherwise break it unnoticed.
+// A test that CI runs calls it for the nodes of a long test that needs QEMU or root. Such a long test is seldom run, so
+// a new default could otherwise break it unnoticed.
 func CheckSettings(t testing.TB, p *procs.Process) {
 	t.Helper()
 	check := procs.Process{Name: p.Name, Command: slices.Concat(p.Command, []string{"-check"}), Env: p.Env}

@@ -14,6 +14,7 @@ import (
 // TestPackagedLinks checks that every relative link in the documentation of the archive and the Debian package points
 // to a file that is shipped, and that the index of the guides does not overwrite the README.
 func TestPackagedLinks(t *testing.T) {
+	testutil.Large(t)
 	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
 	for _, guides := range []string{"docs", "."} {
 		top := t.TempDir()

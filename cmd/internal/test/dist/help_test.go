@@ -13,6 +13,7 @@ import (
 
 // TestHelpWidth checks that the help text of every program fits in an 80-column terminal.
 func TestHelpWidth(t *testing.T) {
+	testutil.Large(t)
 	tools := []string{"dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test"}
 	bin, err := testutil.Programs(t.TempDir(), tools...)
 	testutil.OK(t, err)

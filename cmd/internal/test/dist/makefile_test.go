@@ -13,6 +13,7 @@ import (
 // TestMakefileInAnyDirectory runs make without git, in a directory whose name has a space and a quote. echo stands in
 // for Go.
 func TestMakefileInAnyDirectory(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "make")
 	dir := filepath.Join(t.TempDir(), "Team's Projects")
 	testutil.OK(t, os.MkdirAll(filepath.Join(dir, "bin"), 0o755))
@@ -56,6 +57,7 @@ func TestMakefileInAnyDirectory(t *testing.T) {
 
 // TestInstallBuildsOnlyWithGo checks "make install" with and without Go, which sudo usually drops from the PATH.
 func TestInstallBuildsOnlyWithGo(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "make")
 	for _, test := range []struct {
 		name      string
@@ -96,6 +98,7 @@ func TestInstallBuildsOnlyWithGo(t *testing.T) {
 
 // TestMakeShortensTMPDIR checks that the tests get a temporary directory that leaves room for the paths of sockets.
 func TestMakeShortensTMPDIR(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "make")
 	tmpdir := func(env string, args ...string) string {
 		t.Helper()

@@ -16,6 +16,7 @@ import (
 // "make kube-check" run those containers, but need root.
 
 func TestSettingsOfCompose(t *testing.T) {
+	testutil.Large(t)
 	s := newSettingsChecker(t)
 	for _, c := range composeContainers(t, s.image) {
 		s.check(c)
@@ -23,6 +24,7 @@ func TestSettingsOfCompose(t *testing.T) {
 }
 
 func TestSettingsOfManifest(t *testing.T) {
+	testutil.Large(t)
 	s := newSettingsChecker(t)
 	for _, c := range manifestContainers(t, s.image) {
 		s.check(c)
@@ -33,6 +35,7 @@ func TestSettingsOfManifest(t *testing.T) {
 // TestSettingsOfChartOptions checks a node with all options of the chart. To need no Helm, it adds the variables in the
 // chart's template to those of the manifest, as if every condition were true.
 func TestSettingsOfChartOptions(t *testing.T) {
+	testutil.Large(t)
 	s := newSettingsChecker(t)
 	node := manifestContainers(t, s.image)[0]
 	template, err := os.ReadFile(deploy + "chart/templates/nodes.yaml")

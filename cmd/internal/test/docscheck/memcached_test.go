@@ -15,6 +15,7 @@ import (
 // TestMemcachedKeyCheck checks that the grep command in from-memcached.md counts every key that makes "memcached-tool
 // dump" confuse values, and no harmless key. TestGuides runs the command only on harmless keys.
 func TestMemcachedKeyCheck(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "sh", "grep")
 	guide, err := os.ReadFile(testutil.SourcePath("docs/from-memcached.md"))
 	testutil.OK(t, err)

@@ -15,6 +15,7 @@ import (
 // TestSettingsOfPowerCuts checks, without QEMU, that dc_server accepts the flags of each scenario, in the guest and on
 // the host.
 func TestSettingsOfPowerCuts(t *testing.T) {
+	testutil.Large(t)
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_admin")
 	testutil.OK(t, err)
 	for _, s := range scenarios {
@@ -34,6 +35,7 @@ func TestSettingsOfPowerCuts(t *testing.T) {
 
 // TestSettingsOfDiskRequests checks, without QEMU, that dc_server accepts the flags of each node of TestDiskRequests.
 func TestSettingsOfDiskRequests(t *testing.T) {
+	testutil.Large(t)
 	bin, err := testutil.Programs(t.TempDir(), "dc_server")
 	testutil.OK(t, err)
 	m, dir := newMeter(t, minKeys), testutil.ShortDir(t)
