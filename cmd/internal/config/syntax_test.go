@@ -40,7 +40,7 @@ func TestSettingsFileSyntaxVariants(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }
 	path := filepath.Join(t.TempDir(), "settings")
-	for range 1000 {
+	for range testutil.Times(200, 1000) {
 		var lines []string
 		for _, i := range rng.Perm(len(spellings)) {
 			s := spellings[i]

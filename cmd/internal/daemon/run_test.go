@@ -145,3 +145,19 @@ func TestFailedStarts(t *testing.T) {
 		}
 	})
 }
+
+func TestSuspiciousSettingsAreLoggedOnce(t *testing.T) {
+	t.Setenv("TESTD_SOCKPERM", "660")
+	for flags, want := range map[string]string{
+		"-sockperms 440 -listen UNIX:DIR/s":                         "the socket's group cannot connect",
+		"-sockperms 660 -listen IP:127.0.0.1:0 -private UNIX:DIR/s": `has no effect" flags=-sockperms`,
+		"-dir DIR/own": "variable=TESTD_SOCKPERM",
+	} {
+		testutil.SerialBubble(t, func(t *testing.T) {
+			log, _ := runInBubble(t, strings.Fields(strings.ReplaceAll(flags, "DIR", testutil.ShortDir(t)))...)
+			if strings.Count(log.String(), want) != 1 {
+				t.Errorf("%s: want %q exactly once in the log:\n%s", flags, want, log)
+			}
+		})
+	}
+}

@@ -35,6 +35,7 @@ func TestLockedOut(t *testing.T) {
 // TestStartupWarnings checks that each warning about a suspicious setting is logged exactly once, before the -daemon
 // command returns.
 func TestStartupWarnings(t *testing.T) {
+	testutil.Large(t)
 	t.Setenv("TESTD_SOCKPERM", "660")
 	for name, test := range map[string]struct {
 		args []string

@@ -13,20 +13,21 @@ import (
 // TestProcessOutlivesTheCallersThread checks that a process survives the thread that has called Start. The Go runtime
 // ends a thread when a goroutine that is locked to it returns.
 func TestProcessOutlivesTheCallersThread(t *testing.T) {
-	testutil.Large(t)
-	p := &Process{Name: "sleep", Command: []string{"sleep", "600"}}
-	p.KillOnCleanup(t)
-	var err error
-	onTemporaryThread(func() { err = p.Start() })
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if signal := p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); signal != syscall.SIGTERM {
-		t.Errorf("the process was %v, want terminated by Stop", signal)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		p := &Process{Name: "sleep", Command: []string{"sleep", "600"}}
+		p.KillOnCleanup(t)
+		var err error
+		onTemporaryThread(func() { err = p.Start() })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		if signal := p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); signal != syscall.SIGTERM {
+			t.Errorf("the process was %v, want terminated by Stop", signal)
+		}
+	})
 }
 
 // onTemporaryThread calls f on another thread, and waits until that thread has exited.

@@ -17,29 +17,30 @@ import (
 // TestFreeAddressesOfSeveralProcesses checks that FreeAddresses never returns the same address in two concurrent
 // processes.
 func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
-	testutil.Large(t)
-	const each = 10
-	if os.Getenv("PROCS_TEST_ADDRESSES") != "" {
-		list, err := FreeAddresses(each)
-		testutil.OK(t, err)
-		os.Stdout.WriteString(strings.Join(list, "\n") + "\n\n")
-		os.Stdin.Read(make([]byte, 1)) // hold the addresses until the parent closes stdin
-		return
-	}
-	taken := addressesOfOtherProcess(t)
-	_, first, _ := strings.Cut(taken[0], ":")
-	port, err := strconv.Atoi(first)
-	testutil.OK(t, err)
-	ports.Lock()
-	ports.next = port - 1 // make this process try the other process's port next
-	ports.Unlock()
-	list, err := FreeAddresses(2 * each)
-	testutil.OK(t, err)
-	for _, a := range list {
-		if slices.Contains(taken, a) {
-			t.Errorf("%s was given twice", a)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		const each = 10
+		if os.Getenv("PROCS_TEST_ADDRESSES") != "" {
+			list, err := FreeAddresses(each)
+			testutil.OK(t, err)
+			os.Stdout.WriteString(strings.Join(list, "\n") + "\n\n")
+			os.Stdin.Read(make([]byte, 1)) // hold the addresses until the parent closes stdin
+			return
 		}
-	}
+		taken := addressesOfOtherProcess(t)
+		_, first, _ := strings.Cut(taken[0], ":")
+		port, err := strconv.Atoi(first)
+		testutil.OK(t, err)
+		ports.Lock()
+		ports.next = port - 1 // make this process try the other process's port next
+		ports.Unlock()
+		list, err := FreeAddresses(2 * each)
+		testutil.OK(t, err)
+		for _, a := range list {
+			if slices.Contains(taken, a) {
+				t.Errorf("%s was given twice", a)
+			}
+		}
+	})
 }
 
 // addressesOfOtherProcess starts a child process that calls FreeAddresses, and returns the addresses that the child

@@ -77,27 +77,30 @@ func TestServersDieWithParent(t *testing.T) {
 
 // TestDiedQuotesOutput checks that the error from Died includes the exit status and the output of the process.
 func TestDiedQuotesOutput(t *testing.T) {
-	testutil.Large(t)
-	p := Process{Name: "n1", Command: []string{"sh", "-c", "echo the disk is full; exit 3"}}
-	testutil.OK(t, p.Start())
-	if status, err := p.Wait(t.Context()); status != 3 || err != nil {
-		t.Errorf("status %d: %v", status, err)
-	}
-	if err := fmt.Sprint(p.Died()); !strings.Contains(err, "the disk is full") || !strings.Contains(err, "status 3") {
-		t.Error(err)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		p := Process{Name: "n1", Command: []string{"sh", "-c", "echo the disk is full; exit 3"}}
+		testutil.OK(t, p.Start())
+		if status, err := p.Wait(t.Context()); status != 3 || err != nil {
+			t.Errorf("status %d: %v", status, err)
+		}
+		if err := fmt.Sprint(p.Died()); !strings.Contains(err, "the disk is full") ||
+			!strings.Contains(err, "status 3") {
+			t.Error(err)
+		}
+	})
 }
 
 func TestKill(t *testing.T) {
-	testutil.Large(t)
-	p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
-	p.Kill() // does nothing, since the process is not running yet
-	testutil.OK(t, p.Start())
-	testutil.OK(t, p.Died())
-	p.Kill()
-	if p.Running() {
-		t.Error("the process is still running")
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
+		p.Kill() // does nothing, since the process is not running yet
+		testutil.OK(t, p.Start())
+		testutil.OK(t, p.Died())
+		p.Kill()
+		if p.Running() {
+			t.Error("the process is still running")
+		}
+	})
 }
 
 // TestStopRightAfterStart checks that Stop succeeds if SIGTERM kills a process that has not finished starting, but
