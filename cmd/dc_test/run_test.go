@@ -200,7 +200,7 @@ func TestBenchTimeout(t *testing.T) {
 			{[]string{"-timeout", "2"}, 2 * time.Second, 2 * time.Second},
 			{[]string{"-timeout", "86400"}, 24 * time.Hour, 24 * time.Hour},
 			{[]string{"-timeout", "0", "-mix", "get=1"}, time.Millisecond, time.Millisecond},
-			{nil, benchTimeout, benchTimeout + 150*time.Millisecond},
+			{[]string{"-mix", "add=99,get=1"}, benchTimeout, benchTimeout + 150*time.Millisecond},
 		} {
 			n := &timeoutRecorder{Memory: newMemory(t)}
 			args := []string{"-bench", "-connect", serve(t, n), "-duration", "150ms", "-sessions", "20",
