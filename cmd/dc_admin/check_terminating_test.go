@@ -132,10 +132,7 @@ func TestNewVoterDoesNotFailTheCheck(t *testing.T) {
 		s, l := admin.NewServer(node, slog.New(slog.DiscardHandler)), testutil.Listen(t, "tcp")
 		go s.Serve(l)
 		defer s.Shutdown(t.Context())
-		dial := func(ctx context.Context) (net.Conn, error) {
-			return testutil.NetworkOf(t).Dial(ctx, l.Addr().String())
-		}
-		c := &call{options: new(options), node: admin.NewClient(dial)}
+		c := &call{options: new(options), node: admin.NewClient(testutil.At(t, l).Dial)}
 		defer c.node.Close()
 		c.terminating = true
 

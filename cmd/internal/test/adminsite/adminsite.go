@@ -44,10 +44,8 @@ func (s *Site) Admin(n *testcluster.Node, change ...func(*admin.Server)) *admin.
 	}
 	l := testutil.Listen(s.T, "unix")
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(socket{l}) }()
-	client := admin.NewClient(func(ctx context.Context) (net.Conn, error) {
-		return testutil.NetworkOf(s.T).Dial(ctx, l.Addr().String())
-	})
+	go func() { served <- server.Serve(l) }()
+	client := admin.NewClient(testutil.At(s.T, l).Dial)
 	s.T.Cleanup(func() {
 		client.Close()
 		testutil.OK(s.T, server.Shutdown(context.Background()))
@@ -72,18 +70,6 @@ func (n node) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
 	}
 	return n.Store.Commit(ctx, parts)
 }
-
-// A socket is a listener whose connections seem to come from a Unix socket, so that they may change the cluster.
-type socket struct{ net.Listener }
-
-func (l socket) Accept() (net.Conn, error) {
-	nc, err := l.Listener.Accept()
-	return socketConn{nc}, err
-}
-
-type socketConn struct{ net.Conn }
-
-func (socketConn) LocalAddr() net.Addr { return &net.UnixAddr{Net: "unix", Name: "admin.sock"} }
 
 // Allow replaces the rule for the names that match pattern, also in a cluster that has no rule yet.
 func (s *Site) Allow(pattern string, rule access.Rule) {
