@@ -65,6 +65,7 @@ func TestEraseOfDatabaseZeroKeepsFunctionsAndRules(t *testing.T) {
 }
 
 func TestEraseWhileTheApplicationWrites(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, 3)
 		s.Allow("proxy1", servesAll)
