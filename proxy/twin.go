@@ -12,11 +12,11 @@ import (
 // Separate connections for clients with passwords
 //
 // The nodes give other rights to the connections that carry the requests of clients with a password; see package
-// access. A proxy therefore has a twin for those clients: a second Proxy, whose connections are marked. The proxy that
-// the program has created is the twin's parent. The invariants are:
+// access. A proxy therefore has a twin for those clients: a second Proxy, with connections of its own. The proxy
+// that the program has created is the twin's parent. The invariants are:
 //
-//  1. Every connection of the twin is marked before it carries a request. No connection of the parent is.
-//     Test: TestOnlyMarkedConnectionsGetTheServedRights.
+//  1. Every connection of the twin sends codec.TwinRequest before any request. No connection of the parent does.
+//     Test: TestOnlyTwinConnectionsGetTheServedRights.
 //  2. The twin has the parent's servers and settings, and is closed with the parent.
 //     Tests: TestTwinHasItsParentsServers, TestTwinIsClosedWithItsParent.
 //  3. Only the parent chooses the cluster (home.go). The twin chooses its own active server in that cluster.
@@ -50,9 +50,9 @@ func (p proxyExtension) PasswordTwin() store.Records {
 	return twin
 }
 
-// markIfTwin marks the new connection l if it belongs to a twin. It does not wait for the response, which precedes that
-// of any later request. A server that does not know the mark gives all of the proxy's connections the same rights.
-func (l *link) markIfTwin() {
+// announceIfTwin tells the server if the new connection l belongs to a twin. It does not wait for the response, which
+// precedes that of any later request. A server that does not know twins gives it the proxy's rights.
+func (l *link) announceIfTwin() {
 	if n, _ := l.remote.StateOps(); n > 0 && l.u.p.parent != nil {
 		_, _ = l.conn.Start(wire.OpHave, []byte(codec.TwinRequest), func([]byte, error) {})
 	}

@@ -25,11 +25,11 @@ func (g *Guard) Relayed(name, role string) *Client {
 	id := identity{name, tlsconf.Role(role)}
 	g.Accounts.mu.Lock()
 	defer g.Accounts.mu.Unlock()
-	a := g.accountOf(id.unmarked())
+	a := g.accountOf(id.withoutTwin())
 	a.left = time.Now()
 	relayed := &a.relayed
-	if id.isMarked() {
-		relayed = &a.relayedMarked
+	if id.isTwin() {
+		relayed = &a.relayedTwin
 	}
 	if *relayed == nil {
 		*relayed = &Client{guard: g, identity: id, account: a}

@@ -27,7 +27,7 @@ func openClient(g *Guard, name string, role tlsconf.Role) *Client {
 	return c
 }
 
-func TestOnlyMarkedConnectionsReportOnServedNames(t *testing.T) {
+func TestOnlyTwinConnectionsReportOnServedNames(t *testing.T) {
 	p := &Policy{Blocked: []string{"blocked"}, Rules: map[string]Rule{"proxy": {Serves: []string{"*"}},
 		"root": {All: true}, "shop": {}, "blocked": {}, "machine": {}}}
 	for _, name := range []string{"root", "shop", "blocked"} {
@@ -38,11 +38,11 @@ func TestOnlyMarkedConnectionsReportOnServedNames(t *testing.T) {
 	g := newIdleGuard(t)
 	proxy := openClient(g, "proxy", tlsconf.Client)
 	for name, want := range map[string]bool{"shop": true, "root": false, "blocked": false, "machine": false} {
-		if got := proxy.Marked().under(p).MayReportOn(name); got != want {
-			t.Errorf("a marked connection may report on %s: %t", name, got)
+		if got := proxy.AsTwin().under(p).MayReportOn(name); got != want {
+			t.Errorf("a twin connection may report on %s: %t", name, got)
 		}
 	}
-	for _, c := range []*Client{proxy, openClient(g, "machine", tlsconf.Client).Marked()} {
+	for _, c := range []*Client{proxy, openClient(g, "machine", tlsconf.Client).AsTwin()} {
 		if c.under(p).MayReportOn("shop") {
 			t.Errorf("%v may report on the shop", c.identity)
 		}

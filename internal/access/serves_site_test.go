@@ -50,18 +50,18 @@ func (s *servedSite) allowProxies(rule access.Rule) {
 	s.Change(func(p *access.Policy) { p.Rules["proxy1"], p.Rules["proxy2"] = rule, rule })
 }
 
-// marked connects to the follower under a proxy's name, and marks the connection.
-func (s *servedSite) marked(name string) rawConn {
+// twin connects to the follower under a proxy's name, as that proxy's twin.
+func (s *servedSite) twin(name string) rawConn {
 	s.T.Helper()
 	c := s.direct(name, s.Followers()[0]).raw()
 	c.want(have(codec.TwinRequest), wire.OK)
 	return c
 }
 
-// An unmarkedConn garbles the mark, like a proxy that does not know it.
-type unmarkedConn struct{ net.Conn }
+// An undeclaredConn garbles codec.TwinRequest, like a proxy that does not know it.
+type undeclaredConn struct{ net.Conn }
 
-func (c unmarkedConn) Write(b []byte) (int, error) {
+func (c undeclaredConn) Write(b []byte) (int, error) {
 	garbled := strings.ToUpper(codec.TwinRequest)
 	return c.Conn.Write(bytes.ReplaceAll(b, []byte(codec.TwinRequest), []byte(garbled)))
 }

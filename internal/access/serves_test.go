@@ -57,7 +57,7 @@ func (e *endpoint) wantNoApplicationData() {
 	}
 }
 
-func TestOnlyMarkedConnectionsGetTheServedRights(t *testing.T) {
+func TestOnlyTwinConnectionsGetTheServedRights(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		for _, e := range s.proxies() {
 			e.withPassword("shop").Connect("SET k v", incrScript, "SUBSCRIBE shop:a")
@@ -72,8 +72,8 @@ func TestOnlyMarkedConnectionsGetTheServedRights(t *testing.T) {
 	})
 }
 
-// TestRelayedCommandsKeepTheMark alternates the two kinds of connection of a proxy that knows only a follower.
-func TestRelayedCommandsKeepTheMark(t *testing.T) {
+// TestRelayedCommandsOfATwinKeepItsRights alternates the two kinds of connection of a proxy that knows only a follower.
+func TestRelayedCommandsOfATwinKeepItsRights(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		shop, own := s.proxy2.withPassword("shop").Connect(), s.proxy2.Connect()
 		time.Sleep(2 * proxy.DefaultRetry) // A proxy forwards nothing until it may register a client session.
@@ -86,17 +86,17 @@ func TestRelayedCommandsKeepTheMark(t *testing.T) {
 	})
 }
 
-func TestProxyWithoutTheMarkServesNoName(t *testing.T) {
+func TestProxyWithoutATwinServesNoName(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		defer s.fill(0)()
-		s.WrapProxyConn = func(nc net.Conn) net.Conn { return unmarkedConn{nc} }
+		s.WrapProxyConn = func(nc net.Conn) net.Conn { return undeclaredConn{nc} }
 		old := s.sharedProxy("old", serving("*"), s.Followers()[0])
 		old.withPassword("shop").anonymous().Want("AUTH "+passwordOf("shop"), wrongPass)
 		old.wantNoApplicationData()
 	})
 }
 
-func TestClientOfAProxyCannotSendTheMark(t *testing.T) {
+func TestClientOfAProxyCannotClaimToBeATwin(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		s.setPasswords("shop", passwordOf("shop"))
 		defer s.fill(0)()
@@ -112,15 +112,15 @@ func TestClientOfAProxyCannotSendTheMark(t *testing.T) {
 	})
 }
 
-// TestMarkGivesOnlyDatabasesAndChannels acts as a program that has the certificate of a proxy.
-func TestMarkGivesOnlyDatabasesAndChannels(t *testing.T) {
+// TestTwinGetsOnlyDatabasesAndChannels acts as a program that has the certificate of a proxy.
+func TestTwinGetsOnlyDatabasesAndChannels(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		s.setPasswords("shop", passwordOf("shop"))
 		s.setPasswords("reader", passwordOf("reader"))
 		s.setPasswords("root", passwordOf("root"))
 		write := func(db uint8) request { return change(wire.Part{Do: wire.DoStore, DB: db, Key: []byte("k")}) }
 		publish := func(to string) request { return change(wire.Part{Do: wire.DoPublish, Key: []byte(to)}) }
-		c := s.marked("proxy2")
+		c := s.twin("proxy2")
 		wantRestricted := func() {
 			t.Helper()
 			c.want(add("id"), wire.NotOK)
@@ -147,15 +147,15 @@ func TestMarkGivesOnlyDatabasesAndChannels(t *testing.T) {
 	})
 }
 
-func TestMarkChangesNothingUnderAnotherRule(t *testing.T) {
+func TestTwinHasNoOtherRightsUnderAnotherRule(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		s.setPasswords("shop", passwordOf("shop"))
-		c := s.marked("blog")
+		c := s.twin("blog")
 		c.want(read(0, store.Name{DB: 3, Key: "k"}), wire.OK)
 		c.want(load("k"), wire.Denied)
 		c.want(load(internalkey.Access), wire.Denied)
 		s.block("proxy1")
-		c = s.marked("proxy1")
+		c = s.twin("proxy1")
 		c.want(load("k"), wire.Denied)
 		c.want(load(internalkey.Access), wire.Denied)
 	})
@@ -167,7 +167,7 @@ func TestProxyReadsOnlyTheServedDigests(t *testing.T) {
 			s.setPasswords(name, passwordOf(name))
 		}
 		s.block("blog2")
-		c := s.marked("proxy1")
+		c := s.twin("proxy1")
 		for patterns, want := range map[string]string{"*": "blog shop", "b*": "blog", "r*,stranger": "",
 			"root,shop": "root shop"} {
 			s.allowProxies(serving(strings.Split(patterns, ",")...))
@@ -200,7 +200,7 @@ func TestPatternSelectsNoUnrestrictedName(t *testing.T) {
 		for _, c := range open {
 			expect(t, "the connection of a name that has become unrestricted", c.Arrived(), closed)
 		}
-		s.marked("proxy1").want(load("k"), wire.Denied)
+		s.twin("proxy1").want(load("k"), wire.Denied)
 	})
 }
 
@@ -243,7 +243,7 @@ func TestNameThatIsNoLongerServedIsDisconnected(t *testing.T) {
 		for _, c := range open {
 			expect(t, "connection", c.Arrived(), closed)
 		}
-		s.marked("proxy2").want(load("k"), wire.Denied)
+		s.twin("proxy2").want(load("k"), wire.Denied)
 		atFollower.Must("GET k")
 		blog.Must("GET k")
 	})
