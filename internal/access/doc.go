@@ -31,4 +31,5 @@
 //  5. Only the Guard's own methods write the policy's record. Only a proxy that checks passwords can read it.
 //  6. The node checks a write again until it is applied, with [Guard.CheckWrite]. A server without a Guard gets no
 //     service from a node that has rules; see [Guard.CheckServer].
+//  7. A proxy checks the write of a client with a password again before each attempt, with [Clients.Recheck].
 package access

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/routing/resend"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -22,6 +24,8 @@ import (
 //     leases that retry.go calls turns and reservations. Test: TestReaderDelaysNoWriter.
 //  5. A commit names its clients, so that the node can check it again until it is applied.
 //     Test: TestSharedCommitOmitsABlockedClient.
+//  6. No node knows the clients of a proxy, so their writes come with a check, which the proxy makes before each
+//     attempt. Tests: TestResendNeedsPasswordAndRights, TestWriteThatWaitsForANodeIsCheckedAgain.
 //
 // On a proxy, only the clients with a password have rights to check. If a node refuses a batch, its transactions are
 // retried one at a time, so only those that lack access fail (see mayFitAlone).
@@ -111,4 +115,37 @@ func (j *job[T, O]) authorize(ctx context.Context) bool {
 		j.Done(store.Result{Err: err})
 	}
 	return err == nil
+}
+
+// recheckRequest makes a proxy send w, a single store request, only while client may write its database.
+func recheckRequest(w *resend.Write, client *access.Client) {
+	if client.IsCheckedByProxy() {
+		allows := func(r *access.Rights) bool { return r.MayUseDatabase(0, access.Write) }
+		w.Recheck = func() error { return access.Clients{client}.Recheck(allows) }
+	}
+}
+
+// recheckCommit makes a proxy send w, the commit of parts, only while each of clients may apply all parts.
+func recheckCommit(w *resend.Write, clients clientSet, parts []wire.Part) {
+	if len(clients) == 0 || !clients[0].IsCheckedByProxy() {
+		return
+	}
+	allows := func(r *access.Rights) bool {
+		return !slices.ContainsFunc(parts, func(p wire.Part) bool { return !r.MayApply(&p) })
+	}
+	w.Recheck = func() error { return access.Clients(clients).Recheck(allows) }
+}
+
+// recheckForwarded makes a proxy send w, the forwarded request for txns, only while their first client has the rights
+// planned. After any change of the rules, the engine executes the commands itself, and so checks what they use.
+func recheckForwarded(w *resend.Write, txns []*Txn, planned *access.Rights) {
+	if !txns[0].Client.IsCheckedByProxy() {
+		return
+	}
+	var clients clientSet
+	for _, txn := range txns {
+		clients.add(txn.Client)
+	}
+	isUnchanged := func(*access.Rights) bool { return clients[0].Latest() == planned }
+	w.Recheck = func() error { return access.Clients(clients).Recheck(isUnchanged) }
 }
