@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"
 )
 
@@ -35,7 +36,7 @@ func TestIdleConnectionChangesItsName(t *testing.T) {
 			c := shop.Connect("CLIENT SETNAME "+secret, "CLIENT SETINFO lib-name "+secret, "SELECT 1", "SET k "+secret,
 				"CLIENT SETINFO lib-ver "+secret, "WATCH k", "UNWATCH", "SUBSCRIBE shop:a", "UNSUBSCRIBE",
 				"CLIENT TRACKING ON", "CLIENT TRACKING OFF")
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			c.Must(greeting)
 			wantText(c, "CLIENT INFO", " name= age=0 ", " db=0 ", " user=blog ", " lib-name= lib-ver= tot-cmds=1 ")
 			if log := c.Do("SLOWLOG GET 100"); strings.Contains(log, secret) || strings.Contains(log, "WATCH") {
@@ -141,7 +142,7 @@ func TestNewNameIsNoWorker(t *testing.T) {
 		via(s, "blog")
 		c := shop.Connect("RPUSH jobs a", "BLPOP jobs 0", auth("blog"), "SELECT 3")
 		s.Leader().Isolate()
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		c.Want("GET k", "-UNAVAILABLE")
 	})
 }
@@ -152,7 +153,7 @@ func TestInfoCountsTheClientsOfOneName(t *testing.T) {
 		shop, blog, root := via(s, "shop"), via(s, "blog"), via(s, "root")
 		want := func(c redisConn, connected, others int) {
 			t.Helper()
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			wantText(c, "INFO clients", fmt.Sprintf("connected_clients:%d\r", connected),
 				fmt.Sprintf("pubsub_clients:%d\r\ntracking_clients:%[1]d\r\nblocked_clients:%[1]d\r", others))
 		}
@@ -173,6 +174,7 @@ func TestInfoCountsTheClientsOfOneName(t *testing.T) {
 }
 
 func TestScriptsOfOneNameEvictNoOthers(t *testing.T) {
+	testutil.LargeButRaced(t)
 	eachPasswordRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 2)
 		shop, blog := via(s, "shop").Connect(), via(s, "blog").Connect("SELECT 3")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -46,6 +47,7 @@ func (c stallingConn) Write(b []byte) (int, error) {
 // TestRemovedPasswordAtACutOffFollower removes a password while a follower is cut off. The follower's requests then
 // reach the leader before the Raft log reaches the follower.
 func TestRemovedPasswordAtACutOffFollower(t *testing.T) {
+	testutil.LargeButRaced(t)
 	eachPasswordRoute(t, func(t *testing.T, via route) {
 		var cutFrom, cutTo atomic.Value // the peer address of the follower, or ""
 		s := newRuledSite(t, 3, func(cfg *raftstore.Config) {
@@ -70,9 +72,9 @@ func TestRemovedPasswordAtACutOffFollower(t *testing.T) {
 		scripted.Send(script + "by-script")
 		pipelined.Send("GET k", "SET by-pipeline 1")
 		// The follower stops waiting for the rules after half a lease, and the leader declines much older requests.
-		time.Sleep(access.Lease * 3 / 4)
+		synctest.Sleep(access.Lease * 3 / 4)
 		cutFrom.Store("")
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		cutTo.Store("")
 		if replies := fmt.Sprint(scripted.Receive(), pipelined.Receive()); strings.Contains(replies, secret) {
 			t.Errorf("the removed password has read a new value: %s", replies)
@@ -89,9 +91,9 @@ func TestRemovedPasswordWhileWaitingAtAFollower(t *testing.T) {
 		first, root := s.direct("root", s.Followers()[0]).Connect(), s.direct("root", s.Leader()).raw()
 		release := root.reserve(store.Name{Key: "n"})
 		first.Send("INCR n")
-		time.Sleep(10 * time.Millisecond)
+		synctest.Sleep(10 * time.Millisecond)
 		shop.Send("INCR n")
-		time.Sleep(10 * time.Millisecond)
+		synctest.Sleep(10 * time.Millisecond)
 		s.setPasswords("shop", newPassword)
 		_, err := s.Followers()[0].AccessGuard().Policy(s.Context()) // This renews the lease.
 		testutil.OK(t, err)

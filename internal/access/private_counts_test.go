@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -14,7 +15,7 @@ import (
 // This file tests the counts of the subscribers of rules with private channels.
 
 // settleCounts lets the servers store their counts, and their copies of each other's counts become outdated.
-func settleCounts() { time.Sleep(time.Second) }
+func settleCounts() { synctest.Sleep(time.Second) }
 
 func TestCountsCoverOneApplication(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p platform) {
@@ -59,7 +60,7 @@ func TestCountsOutlastAChangeOfTheDatabases(t *testing.T) {
 		testutil.OK(t, err)
 		for range 8 {
 			shop.want("PUBSUB NUMSUB x", "[x 4]")
-			time.Sleep(200 * time.Millisecond)
+			synctest.Sleep(200 * time.Millisecond)
 		}
 	})
 }
@@ -77,6 +78,7 @@ func TestCountsOfASharedChannelOmitOtherRules(t *testing.T) {
 }
 
 func TestReusedNameLearnsNoChannelOfItsPredecessor(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onPlatform(t, func(t *testing.T, p platform) {
 		shop, blog := p.add("shop", privateRule(1)), p.add("blog", privateRule(2))
 		subscribers, ofBlog := shop.subscribe("SUBSCRIBE "+secret), blog.subscribe("SUBSCRIBE x")
@@ -103,7 +105,7 @@ func TestIdleApplicationsShareTheirLogEntries(t *testing.T) {
 		entries := func() uint64 {
 			settleCounts()
 			before := p.Leader().Status().Applied
-			time.Sleep(seconds * time.Second)
+			synctest.Sleep(seconds * time.Second)
 			return p.Leader().Status().Applied - before
 		}
 		first := p.add("app", privateRule(1))

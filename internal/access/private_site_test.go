@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -104,7 +105,7 @@ func pending(c redisConn) (messages []string) {
 // wantMessages lets the messages in flight arrive, and checks that each of subscribers has got exactly those in want.
 func wantMessages(t *testing.T, subscribers []redisConn, want ...string) {
 	t.Helper()
-	time.Sleep(time.Second)
+	synctest.Sleep(time.Second)
 	for i, c := range subscribers {
 		if got := pending(c); !slices.Equal(got, want) {
 			t.Errorf("subscriber %d got %.80q, want %.80q", i, got, want)

@@ -76,6 +76,7 @@ func TestStoredNamesAreOutOfReach(t *testing.T) {
 
 // TestNamesOfOneRuleShareChannels includes proxies without passwords, which do not know the rules.
 func TestNamesOfOneRuleShareChannels(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, pattern := range []string{"shop-*", "*"} {
 		t.Run(pattern, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p platform) {
@@ -101,6 +102,7 @@ func TestNamesOfOneRuleShareChannels(t *testing.T) {
 // TestPrivateChannelsBeyondTheLimitOfFilters fills the requests for events, so that the node cannot add a filter, and
 // then makes the servers shorten their filters.
 func TestPrivateChannelsBeyondTheLimitOfFilters(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onPlatform(t, func(t *testing.T, p platform) {
 		shop, blog := append(p.add("shop", privateRule(1)), p.proxied("shop")), p.add("blog", privateRule(2))
 		var rooms []string
@@ -144,6 +146,7 @@ func TestWatchOfPrivateChannels(t *testing.T) {
 
 // TestPatternCoversPrivateAndSharedChannels uses a rule whose pattern has a special character of glob patterns.
 func TestPatternCoversPrivateAndSharedChannels(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onPlatform(t, func(t *testing.T, p platform) {
 		reader := privateRule(2)
 		reader.Read.Channels = []string{"news:"}
@@ -175,6 +178,7 @@ func TestPatternCoversPrivateAndSharedChannels(t *testing.T) {
 }
 
 func TestChangeOfTheRuleLeavesNoSubscriberDeaf(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onPlatform(t, func(t *testing.T, p platform) {
 		p.Allow("shop*", sharesAll)
 		shop, spy, machine := p.admit("shop"), p.add("spy", sharesAll), tenant{p.proxied("shop")}
@@ -216,6 +220,7 @@ func TestChangeOfTheRuleLeavesNoSubscriberDeaf(t *testing.T) {
 // TestSubscriptionDuringAChangeOfTheRule subscribes at many moments around a change, and so also while a server has not
 // yet learned of the change. A subscription that stays open must get the next message.
 func TestSubscriptionDuringAChangeOfTheRule(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onPlatform(t, func(t *testing.T, p platform) {
 		shop := p.add("shop", sharesAll)
 		const moments = 12
@@ -224,10 +229,10 @@ func TestSubscriptionDuringAChangeOfTheRule(t *testing.T) {
 			delay := time.Duration(i%moments) * 50 * time.Millisecond
 			time.AfterFunc(delay, func() { _ = c.Conn.Send([]string{"SUBSCRIBE", "x"}) })
 		}
-		time.Sleep(50 * time.Millisecond)
+		synctest.Sleep(50 * time.Millisecond)
 		p.Allow("shop", privateRule(1))
 		shop[0].Connect("PUBLISH x m")
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		for i, c := range subscribers {
 			if got := pending(c); !slices.Contains(got, closed) && !slices.Contains(got, "x m") {
 				t.Errorf("subscriber %d is open, but got only %q", i, got)
@@ -261,7 +266,7 @@ func TestRuleChangesBetweenCheckAndSubscription(t *testing.T) {
 		c.Send("SUBSCRIBE shop:a")
 		synctest.Wait()
 		s.Allow("shop", privateRule(1))
-		time.Sleep(slowPosition)
+		synctest.Sleep(slowPosition)
 		if got := pending(c); !slices.Contains(got, closed) {
 			t.Errorf("the subscriber is open on the shared channel, and got %q", got)
 		}
@@ -271,6 +276,7 @@ func TestRuleChangesBetweenCheckAndSubscription(t *testing.T) {
 // TestScriptsAndTransactionsPublishPrivately checks the commands that servers otherwise forward to the leader, which
 // knows only the name of the proxy.
 func TestScriptsAndTransactionsPublishPrivately(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onPlatform(t, func(t *testing.T, p platform) {
 		shop := append(p.add("shop", privateRule(1)), p.proxied("shop"))
 		// This application gives the proxies the right to the shared channel with the same name.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
@@ -104,7 +103,7 @@ func TestTotalsHaveABoundedNumberOfLabels(t *testing.T) {
 		for _, c := range machines {
 			c.Close()
 		}
-		time.Sleep(keepAccount)
+		synctest.Sleep(keepAccount)
 		g.enforceBlocks()
 		check("after the machines have left")
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/codec"
@@ -76,7 +76,7 @@ func TestOnlyTwinConnectionsGetTheServedRights(t *testing.T) {
 func TestRelayedCommandsOfATwinKeepItsRights(t *testing.T) {
 	withServedSite(t, func(t *testing.T, s *servedSite) {
 		shop, own := s.proxy2.withPassword("shop").Connect(), s.proxy2.Connect()
-		time.Sleep(2 * proxy.DefaultRetry) // A proxy forwards nothing until it may register a client session.
+		synctest.Sleep(2 * proxy.DefaultRetry) // A proxy forwards nothing until it may register a client session.
 		for i := 1; i <= 3; i++ {
 			shop.Want(incrScript, strconv.Itoa(i))
 			own.Must("SELECT 0")
@@ -247,4 +247,18 @@ func TestNameThatIsNoLongerServedIsDisconnected(t *testing.T) {
 		atFollower.Must("GET k")
 		blog.Must("GET k")
 	})
+}
+
+func TestInvalidListsOfServedNames(t *testing.T) {
+	for complaint, rule := range map[string]access.Rule{
+		"serves every name":       {All: true, Serves: []string{"*"}},
+		"cannot have both":        {CheckPasswords: true, Serves: []string{"*"}},
+		"at most 64 names":        serving(strings.Fields(strings.Repeat("a ", 65))...),
+		`-serves: "a*b" is not`:   serving("a*b"),
+		`-serves: "" is not the `: serving(""),
+	} {
+		if err := rule.Check(); err == nil || !strings.Contains(err.Error(), complaint) {
+			t.Errorf("got %v, want an error with %q", err, complaint)
+		}
+	}
 }

@@ -58,17 +58,3 @@ func TestPrivateChannelsWaitForAProxyWithCheckPasswords(t *testing.T) {
 		}
 	})
 }
-
-func TestInvalidListsOfServedNames(t *testing.T) {
-	for complaint, rule := range map[string]access.Rule{
-		"serves every name":       {All: true, Serves: []string{"*"}},
-		"cannot have both":        {CheckPasswords: true, Serves: []string{"*"}},
-		"at most 64 names":        serving(strings.Fields(strings.Repeat("a ", 65))...),
-		`-serves: "a*b" is not`:   serving("a*b"),
-		`-serves: "" is not the `: serving(""),
-	} {
-		if err := rule.Check(); err == nil || !strings.Contains(err.Error(), complaint) {
-			t.Errorf("got %v, want an error with %q", err, complaint)
-		}
-	}
-}
