@@ -157,7 +157,7 @@ func (s *stresser) stress(ctx context.Context, pkg string, hogs int) error {
 // writes the output to a file whose path starts with logPrefix.
 func (s *stresser) runOnce(ctx context.Context, result *packageResult, binary, logPrefix string, cpu int) error {
 	seed := strconv.Itoa(int(rand.Int32()))
-	flags := []string{"short", "parallel=8", "cpu=" + strconv.Itoa(cpu), "shuffle=" + seed}
+	flags := []string{"short", "skip=^Example", "parallel=8", "cpu=" + strconv.Itoa(cpu), "shuffle=" + seed}
 	if s.tests != "" {
 		flags = append(flags, "run="+s.tests)
 	}

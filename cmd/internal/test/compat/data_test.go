@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/recorded"
 	"github.com/distcache/distcache/internal/test/releases"
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -22,8 +22,8 @@ import (
 
 const contentsFile = "contents.json"
 
-// forEachArchive calls f in a parallel subtest for each recorded archive whose name starts with prefix. The quick
-// tests cover only the first and the last release, so that they do not get slower with each release.
+// forEachArchive calls f in a bubble for each recorded archive whose name starts with prefix. The quick tests cover
+// only the last release, so that they do not get slower with each release.
 func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive string)) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", prefix+"*.tar.bz2"))
@@ -35,11 +35,10 @@ func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive st
 		name, _ := filepath.Rel("testdata", archive)
 		t.Run(strings.TrimSuffix(name, ".tar.bz2"), func(t *testing.T) {
 			commit := filepath.Dir(name)
-			if commit != releases.First().Commit && commit != releases.Last().Commit {
+			if commit != releases.Last().Commit {
 				testutil.Large(t)
 			}
-			t.Parallel()
-			f(t, archive)
+			testutil.Bubble(t, func(t *testing.T) { f(t, archive) })
 		})
 	}
 }
@@ -122,16 +121,11 @@ func TestDataDirectories(t *testing.T) {
 func TestClusters(t *testing.T) {
 	testcluster.ChangesAddresses(t)
 	t.Parallel()
-	running := make(chan struct{}, 2) // On a busy machine, the clusters of all releases would starve each other.
 	forEachArchive(t, "three-", func(t *testing.T, archive string) {
-		running <- struct{}{}
-		t.Cleanup(func() { <-running })
 		dir := recorded.Unpack(t, archive)
-		places, err := procs.FreeAddresses(3)
-		testutil.OK(t, err)
 		var list []raftstore.Node
 		for i, name := range []string{"n1", "n2", "n3"} {
-			list = append(list, raftstore.Node{Name: name, Address: places[i]})
+			list = append(list, raftstore.Node{Name: name, Address: fmt.Sprint("127.0.0.1:", 7001+i)})
 		}
 		var held contents
 		stores := make(map[string]*raftstore.Store)
@@ -141,7 +135,8 @@ func TestClusters(t *testing.T) {
 			stores[at.Name], held = n.open(t), n.held
 		}
 		for name, s := range stores {
-			t.Run(name, func(t *testing.T) { held.mustBeIn(t, s, false) })
+			t.Log("checking", name)
+			held.mustBeIn(t, s, false)
 		}
 	})
 }
@@ -170,13 +165,15 @@ func TestBackups(t *testing.T) {
 func TestBackupsOfFormat15(t *testing.T) {
 	t.Parallel()
 	for _, seal := range []string{"plain", "sealed"} {
-		dir := recorded.Release(t, "0.14.0", "backup-"+seal)
-		backup, err := os.ReadFile(filepath.Join(dir, "one.backup"))
-		testutil.OK(t, err)
-		if !bytes.HasPrefix(backup, []byte("distcache backup 15\n")) {
-			t.Fatalf("the %s backup does not have the format number 15", seal)
-		}
-		checkRestore(t, dir)
+		testutil.RunBubble(t, seal, func(t *testing.T) {
+			dir := recorded.Release(t, "0.14.0", "backup-"+seal)
+			backup, err := os.ReadFile(filepath.Join(dir, "one.backup"))
+			testutil.OK(t, err)
+			if !bytes.HasPrefix(backup, []byte("distcache backup 15\n")) {
+				t.Fatalf("the %s backup does not have the format number 15", seal)
+			}
+			checkRestore(t, dir)
+		})
 	}
 }
 

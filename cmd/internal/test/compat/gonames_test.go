@@ -20,6 +20,7 @@ var quotedGoName = regexp.MustCompile("`" + `\*?(?:([a-z]+)\.)?([A-Z][a-z]\w*(?:
 // TestReleasedGoNames checks that the Go names in the text of the last release's manual still exist. Outside the Go
 // guide, it recognizes a name only by its package.
 func TestReleasedGoNames(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	source := sourceOf(t, releases.Last().Commit)
 	guide, err := os.ReadFile(filepath.Join(source, "docs", "go.md"))

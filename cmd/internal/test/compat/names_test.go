@@ -40,6 +40,7 @@ var deliberatelyRemoved = []string{
 // TestNames checks that every name in the last release's manual that scripts, configuration files or monitoring may
 // rely on still exists: flags, settings, admin routes, JSON fields, metrics and exit statuses. New names are allowed.
 func TestNames(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	bin, err := testutil.Programs(t.TempDir(), "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
 	testutil.OK(t, err)

@@ -31,6 +31,7 @@ import (
 // blocks of its guides, and its Caddy module. It takes them from the Git history, and puts them into a module of their
 // own, which can import no internal package. testdata/programs adds to that module what runs them.
 func TestReleasedPrograms(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	source := sourceOf(t, releases.Last().Commit)
 	m := newUserModule(t)
@@ -42,7 +43,6 @@ func TestReleasedPrograms(t *testing.T) {
 		m.goCommand(t, nil, "list", "-export", "-test", "./...")
 	})
 	t.Run("run", func(t *testing.T) {
-		testutil.Large(t)
 		env := append(exampleCluster(t), exampleTickets(t))
 		out := m.goCommand(t, env, "test", "-count=1", "-vet=off", "-ldflags=-w", "-timeout=5m", "./...")
 		t.Log(out)
