@@ -13,6 +13,7 @@ import (
 // TestSettingsOfSizedNodes checks, without cgroups, that dc_server accepts the flags of a sizedCluster's first nodes,
 // and of a node that joins them.
 func TestSettingsOfSizedNodes(t *testing.T) {
+	testutil.Large(t)
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_admin")
 	testutil.OK(t, err)
 	c := &sizedCluster{bin: bin, dir: testutil.ShortDir(t)}
