@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
-	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
@@ -16,8 +15,7 @@ import (
 //
 //  1. A node without a key file awaits the key if it has encrypted before, if it has only encrypted items, or if
 //     another member encrypts or awaits the key.
-//  2. While it awaits the key, it reports a problem, and stores no record in plaintext. It refuses TLS sessions too,
-//     unless they are all that it has held.
+//  2. While it awaits the key, it reports a problem, and stores nothing in plaintext, not even in a restore.
 //  3. The wait ends when the node encrypts again. A key file alone is not enough, because the other members may lack
 //     it.
 //  4. The wait also ends when the operator flushes all records while no responding member has a key file. The other
@@ -38,16 +36,6 @@ func (s *Sealer) encrypts() bool {
 
 // awaitsKey reports whether rule 2 applies.
 func (s *Sealer) awaitsKey() bool { return s.keyState().IsMissing() && !s.encrypts() }
-
-// refusesPlaintext reports whether rule 2 forbids storing the data of ops in plaintext.
-func (s *Sealer) refusesPlaintext(ops []entry.Op) bool {
-	storesRecord := func(op entry.Op) bool { return storesData(op) && op.Kind != entry.Add }
-	state := s.keyState()
-	if state == datadir.KeyMissing {
-		return slices.ContainsFunc(ops, storesRecord)
-	}
-	return state == datadir.KeyMissingForRecords
-}
 
 // noteStartWithoutKey records that the node no longer encrypts, if it did. If the node gets a key again, it learns from
 // the other members when to resume.
@@ -84,9 +72,6 @@ func (w *watcher) updateKeyState(others *memberKeys) error {
 		state = datadir.KeyAbandoned
 	case state == "" && (others.awaitKey || w.lacksDataKey(w.n.State)):
 		state = datadir.KeyMissing
-	}
-	if state == datadir.KeyMissing && (w.hadRecords || hasRecords(w.n.State)) {
-		state = datadir.KeyMissingForRecords
 	}
 	return w.setKeyState(state)
 }
@@ -128,13 +113,10 @@ func (s *Sealer) describeAwaitedKey() string {
 	if !s.awaitsKey() {
 		return ""
 	}
-	effect := "it refuses writes"
-	if s.keyState() == datadir.KeyMissing {
-		effect = "it refuses writes of records, and stores TLS sessions in plaintext"
-	}
+	const effect = "until then, it refuses writes"
 	if s.HasKey() {
-		return s.Name + " cannot resume encryption until the other members have its key file; until then, " + effect
+		return s.Name + " cannot resume encryption until the other members have its key file; " + effect
 	}
-	return s.Name + " has no key file, although the cluster has encrypted its data: restart it with -seal; until " +
-		"then, " + effect + "; " + howToEndEncryption
+	return s.Name + " has no key file, although the cluster has encrypted its data: restart it with -seal; " +
+		effect + "; " + howToEndEncryption
 }

@@ -2,7 +2,6 @@ package sealer_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -172,19 +171,30 @@ func TestEncryptedItemsShowThatTheKeyIsMissing(t *testing.T) {
 	})
 }
 
-func TestStoreOfTLSSessionsCarriesOnWithoutAKey(t *testing.T) {
+func TestStoreOfTLSSessionsAwaitsItsKeyToo(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, rafttest.NewKeyring(t, time.Hour).Install)
 		n := c.Leader()
 		testutil.OK(t, n.Add(t.Context(), []byte("old"), []byte("x"), briefTTL))
 		restartWithKey(c, withoutKey, n)
 		waitUntilEmpty(t, c)
+		expectRefusal(t, n)
+		_, err := n.FlushRecords(t.Context())
+		testutil.OK(t, err)
 		rafttest.Add(t, n.Store, 1)
-		if err := putLogin(t, n, "refused"); err != wire.Disconnected {
-			t.Errorf("storing a record returns %v", err)
-		}
-		if trouble := n.Status().SealTrouble; !strings.Contains(trouble, "stores TLS sessions in plaintext") {
-			t.Errorf("the status says %q", trouble)
-		}
+	})
+}
+
+func TestWaitSurvivesAnUpgrade(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c, _ := startWithoutKey(t, 1)
+		n := c.Leader()
+		n.Stop()
+		id, err := datadir.Read(n.Config.Dir)
+		testutil.OK(t, err)
+		id.KeyState = "missing-for-records" // as 0.19.0 writes it
+		testutil.OK(t, id.Save(n.Config.Dir))
+		n.Start()
+		expectRefusal(t, c.Leader())
 	})
 }

@@ -17,7 +17,7 @@ import (
 //     encrypted with one of its key rings or, if it has no key file, in plaintext. A cluster that has carried on after
 //     the loss of a ring is therefore not affected.
 //  2. A lost TLS session costs only a handshake, so a node that has a key file and no records may store data.
-//  3. Deletions, flushes and restores are never refused, because they are the way out after the loss of a key.
+//  3. Rule 1 never refuses deletions, flushes and restores, because they are the way out after the loss of a key.
 //  4. The refusal of plaintext outlasts the encrypted items; see awaitkey.go.
 
 // lacksDataKey reports whether a node with the items in m must refuse to store data.
@@ -55,7 +55,7 @@ func (s *Sealer) CheckStore(ops []entry.Op) error {
 	}
 	m := s.Replica().State // Look again, so that a flush or a reloaded key file takes effect at once.
 	if !s.lacksDataKey(m) {
-		if !s.refusesPlaintext(ops) {
+		if !s.keyState().IsMissing() {
 			return nil
 		}
 		if seals, err := s.Seals(); seals || err != nil {
