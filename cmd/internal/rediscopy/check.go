@@ -56,6 +56,9 @@ func (j *Job) Check() error {
 	if err := j.checkClientFlags(j.Target, target); err != nil {
 		return err
 	}
+	if j.leftOut, err = j.findLeftOut(source); err != nil {
+		return err
+	}
 	j.sourceAtStart = source
 	j.targetAtStart = target
 	return nil
