@@ -40,12 +40,23 @@ func NewCorpus(min, max, most int) (*Corpus, error) {
 	return c, nil
 }
 
-// ID appends the ID of session number n to dst and returns the result.
+// ID appends the ID of session number n to dst and returns the result. The ID looks random, but [IsID] recognizes it.
 func (c *Corpus) ID(dst []byte, n uint64) []byte {
-	for i := range uint64(IDLen / 8) {
-		dst = binary.BigEndian.AppendUint64(dst, SplitMix64(c.Seed^SplitMix64(n*4+i)))
+	return appendID(dst, SplitMix64(c.Seed^SplitMix64(n)))
+}
+
+// appendID appends the ID whose first 8 bytes are word. Each further word is derived from the previous one.
+func appendID(dst []byte, word uint64) []byte {
+	for range IDLen / 8 {
+		dst = binary.BigEndian.AppendUint64(dst, word)
+		word = SplitMix64(word)
 	}
 	return dst
+}
+
+// IsID reports whether some Corpus generates id.
+func IsID(id string) bool {
+	return len(id) == IDLen && id == string(appendID(nil, binary.BigEndian.Uint64([]byte(id))))
 }
 
 // Data returns the data of session number n. The caller must not modify it.
