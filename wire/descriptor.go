@@ -61,7 +61,15 @@ func (a Address) dialDescriptor() (net.Conn, error) {
 			return nil, err
 		}
 	}
-	return &pairConn{r: r, w: w, address: a}, nil
+	c := &pairConn{r: r, w: w, local: a, remote: a}
+	// inetd passes a TCP connection as a pair. Its real addresses show whether the client is on another machine.
+	if nc, err := net.FileConn(r); err == nil {
+		defer nc.Close()
+		if _, isTCP := nc.(*net.TCPConn); isTCP {
+			c.local, c.remote = nc.LocalAddr(), nc.RemoteAddr()
+		}
+	}
+	return c, nil
 }
 
 // isListening reports whether the file descriptor of an FD: address is a listening socket. It fails if the descriptor
@@ -148,14 +156,14 @@ func errAlreadyClaimed(fd int, a Address) error {
 // A pairConn is a net.Conn that reads from one file and writes to another, such as stdin and stdout. The two may be the
 // same file.
 type pairConn struct {
-	r, w    *os.File
-	address Address
+	r, w          *os.File
+	local, remote net.Addr
 }
 
 func (c *pairConn) Read(p []byte) (int, error)  { return c.r.Read(p) }
 func (c *pairConn) Write(p []byte) (int, error) { return c.w.Write(p) }
-func (c *pairConn) LocalAddr() net.Addr         { return c.address }
-func (c *pairConn) RemoteAddr() net.Addr        { return c.address }
+func (c *pairConn) LocalAddr() net.Addr         { return c.local }
+func (c *pairConn) RemoteAddr() net.Addr        { return c.remote }
 
 func (c *pairConn) Close() error {
 	err := c.r.Close()
