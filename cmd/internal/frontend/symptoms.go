@@ -26,6 +26,7 @@ type totals map[symptom.Symptom]uint64
 // WatchSymptoms keeps s.Symptoms up to date until ctx is done. Call it after Open.
 func (s *Servers) WatchSymptoms(ctx context.Context) {
 	var before totals
+	var loggedTTLs time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -43,6 +44,10 @@ func (s *Servers) WatchSymptoms(ctx context.Context) {
 		before = now
 		s.forgetAllowedFlushes(ctx)
 		s.findOldPasswords()
+		if s.Symptoms.CheckTTLs() && time.Since(loggedTTLs) >= symptom.Window {
+			loggedTTLs = time.Now()
+			s.log.Warn(symptom.Symptom{Cause: symptom.ShortTTL}.String())
+		}
 	}
 }
 

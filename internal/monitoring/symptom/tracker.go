@@ -28,6 +28,8 @@ type Tracker struct {
 	presented    map[Conn]*certificate
 	reports      map[Conn][]Symptom
 	reported     int // the number of symptoms in reports
+
+	ttls ttlCounter
 }
 
 // A history holds the latest events of one symptom.
