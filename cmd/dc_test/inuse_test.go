@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -78,14 +80,39 @@ func (s scanStore) Scan(_ context.Context, db uint8, _ uint64, _ int, _ []byte) 
 	return nil, next, err
 }
 
-func TestSearchPassesAProxyForAServerWithoutRecords(t *testing.T) {
+// serveLikeTheOriginal acts as an empty C server, which closes the connection after a request for records.
+func serveLikeTheOriginal(nc net.Conn) {
+	defer nc.Close()
+	const isResponse, class, length = 4, 9, 12 // offsets in the header
+	for header := make([]byte, length+2); ; {
+		if _, err := io.ReadFull(nc, header); err != nil || header[class] != 0 {
+			return
+		}
+		io.CopyN(io.Discard, nc, int64(binary.BigEndian.Uint16(header[length:])))
+		header[isResponse] = 1
+		nc.Write(append(header[:length:length], 0, 1, byte(wire.NotOK)))
+	}
+}
+
+func TestSearchPassesTheOriginalServer(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		p, err := proxy.New(proxy.Config{Servers: []string{serve(t, struct{ store.Store }{newMemory(t)})}})
+		l := testutil.Listen(t, "tcp")
+		defer l.Close()
+		go func() {
+			for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
+				go serveLikeTheOriginal(nc)
+			}
+		}()
+		at := testutil.At(t, l)
+		if _, found, err := searchServer(t.Context(), at); found || err != nil {
+			t.Errorf("got %v, %v", found, err)
+		}
+		p, err := proxy.New(proxy.Config{Servers: []proxy.Server{proxy.At(at)}})
 		testutil.OK(t, err)
 		defer p.Close()
 		synctest.Sleep(time.Second)
 		if _, found, err := searchThroughServer(t, p); found || err != nil {
-			t.Errorf("got %v, %v", found, err)
+			t.Errorf("through a proxy: got %v, %v", found, err)
 		}
 	})
 }
