@@ -140,9 +140,9 @@ func TestSearchFailsIfTheStoreWillNotSay(t *testing.T) {
 	})
 }
 
-func TestBenchRefusesAStoreInUse(t *testing.T) {
-	testutil.Large(t)
-	benchByCount(t)
+func TestBenchRefusesAStoreInUse(t *testing.T) { testutil.Bubble(t, testBenchRefusesAStoreInUse) }
+
+func testBenchRefusesAStoreInUse(t *testing.T) {
 	used := newMemory(t)
 	storeKey(t, used, 2, []byte("login"))
 	unused, live := serve(t, newMemory(t)), serve(t, used)
@@ -154,7 +154,7 @@ func TestBenchRefusesAStoreInUse(t *testing.T) {
 		{"-force -connect " + live, ""},
 	} {
 		before := used.Len()
-		status, _, errs := dcTest(t.Context(), strings.Fields("-bench -sessions 5 "+test.flags)...)
+		status, _, errs := dcTest(t.Context(), strings.Fields("-bench -sessions 5 -duration 150ms "+test.flags)...)
 		isRefused := status == 1 && strings.Contains(errs, test.refusal) && strings.Contains(errs, "-force")
 		if test.refusal == "" && status != 0 || test.refusal != "" && (!isRefused || used.Len() != before) {
 			t.Errorf("%s: got status %d:\n%s", test.flags, status, errs)
