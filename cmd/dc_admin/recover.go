@@ -28,6 +28,9 @@ start the other nodes with empty data directories and with -cluster or -join; th
 Writes acknowledged after the node's last log entry are lost. If the command is interrupted, run it
 again.
 
+Lost changes of the access rules include removals: an erased application returns with its keys. If its
+name has gone to a new owner, erase and add it again before you let clients in.
+
 The command also keeps the data of a standalone node whose Raft log, snapshot metadata or node.json
 is damaged or missing.
 
