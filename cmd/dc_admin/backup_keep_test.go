@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
-	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -100,24 +99,30 @@ func expectContent(t *testing.T, path string, want []byte) {
 }
 
 func TestBackupsOfLostClustersAreKept(t *testing.T) {
-	t.Chdir(t.TempDir())
-	_, first := newCluster(t, 100_000)
-	expectBackup(t, "nightly")
-	if out := mustRun(t, "backup", "-verify", "-json", "nightly"); !strings.Contains(out, `"cluster_id": "`+first) {
-		t.Errorf("the summary lacks the cluster ID: %s", out)
-	}
-	good := contentOf(t, "nightly")
+	inBackupBubble(t, func(t *testing.T) {
+		t.Chdir(t.TempDir())
+		_, first := newCluster(t, 100_000)
+		expectBackup(t, "nightly")
+		if out := mustRun(t, "backup", "-verify", "-json", "nightly"); !strings.Contains(out, `"cluster_id": "`+first) {
+			t.Errorf("the summary lacks the cluster ID: %s", out)
+		}
+		good := contentOf(t, "nightly")
 
-	_, second := newCluster(t, 10_000)
-	expectBackup(t, "nightly", "nightly.kept-"+first)
-	expectBackup(t, "nightly", "nightly.kept-"+first)
+		_, second := newCluster(t, 10_000)
+		expectBackup(t, "nightly", "nightly.kept-"+first)
+		expectBackup(t, "nightly", "nightly.kept-"+first)
 
-	withSessions(t) // This cluster has never stored anything.
-	expectBackup(t, "nightly", "nightly.kept-"+first, "nightly.kept-"+second)
-	expectContent(t, "nightly.kept-"+first, good)
+		withSessions(t) // This cluster has never stored anything.
+		expectBackup(t, "nightly", "nightly.kept-"+first, "nightly.kept-"+second)
+		expectContent(t, "nightly.kept-"+first, good)
+	})
 }
 
 func TestWhichBackupsAreKept(t *testing.T) {
+	inBackupBubble(t, testWhichBackupsAreKept)
+}
+
+func testWhichBackupsAreKept(t *testing.T) {
 	_, id := newCluster(t, 1000)
 	const other = "0123456789abcdef"
 	size, now := len(mustRun(t, "backup", "-")), time.Now()
@@ -132,11 +137,10 @@ func TestWhichBackupsAreKept(t *testing.T) {
 		"path as the ID": {backupStart("/../"+other, now, 10*size), []string{"nightly.kept-unknown"}},
 		"no backup":      {old: make([]byte, 10*size)},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
-			putFile(t, "nightly", test.old)
-			expectBackup(t, "nightly", test.kept...)
-		})
+		t.Log(name)
+		t.Chdir(t.TempDir())
+		putFile(t, "nightly", test.old)
+		expectBackup(t, "nightly", test.kept...)
 	}
 }
 
@@ -155,18 +159,24 @@ func TestClustersWithoutIDsAreToldApartByVersion(t *testing.T) {
 }
 
 func TestBackupIsKeptBesideTheTargetOfALink(t *testing.T) {
-	withSessions(t)
-	t.Chdir(t.TempDir())
-	link := filepath.Join(t.TempDir(), "link")
-	target, err := filepath.Abs("nightly")
-	testutil.OK(t, err)
-	testutil.OK(t, os.Symlink(target, link))
-	putFile(t, "nightly", backupStart("", time.Now(), 10_000))
-	expectBackup(t, link, "nightly.kept-unknown")
-	expectBackup(t, link, "nightly.kept-unknown")
+	inBackupBubble(t, func(t *testing.T) {
+		withSessions(t)
+		t.Chdir(t.TempDir())
+		link := filepath.Join(t.TempDir(), "link")
+		target, err := filepath.Abs("nightly")
+		testutil.OK(t, err)
+		testutil.OK(t, os.Symlink(target, link))
+		putFile(t, "nightly", backupStart("", time.Now(), 10_000))
+		expectBackup(t, link, "nightly.kept-unknown")
+		expectBackup(t, link, "nightly.kept-unknown")
+	})
 }
 
 func TestKeptFileIsReplacedOnlyByALaterBackup(t *testing.T) {
+	inBackupBubble(t, testKeptFileIsReplacedOnlyByALaterBackup)
+}
+
+func testKeptFileIsReplacedOnlyByALaterBackup(t *testing.T) {
 	withSessions(t)
 	const id, kept = "0123456789abcdef", "nightly.kept-0123456789abcdef"
 	now := time.Now()
@@ -174,17 +184,15 @@ func TestKeptFileIsReplacedOnlyByALaterBackup(t *testing.T) {
 	for i, existing := range [][]byte{
 		backupStart(id, now.Add(time.Hour), 1000), backupStart("", now.Add(-time.Hour), 1000), []byte("notes"),
 	} {
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			t.Chdir(t.TempDir())
-			putFile(t, "nightly", old)
-			putFile(t, kept, existing)
-			if code, _, notes := runWithStatus(t, "backup", "nightly"); code != 1 || !strings.Contains(notes, kept) {
-				t.Errorf("exit status %d, printed %q", code, notes)
-			}
-			expectFiles(t, "nightly", kept)
-			expectContent(t, "nightly", old)
-			expectContent(t, kept, existing)
-		})
+		t.Chdir(t.TempDir())
+		putFile(t, "nightly", old)
+		putFile(t, kept, existing)
+		if code, _, notes := runWithStatus(t, "backup", "nightly"); code != 1 || !strings.Contains(notes, kept) {
+			t.Errorf("file %d: exit status %d, printed %q", i, code, notes)
+		}
+		expectFiles(t, "nightly", kept)
+		expectContent(t, "nightly", old)
+		expectContent(t, kept, existing)
 	}
 
 	// A script may back up several clusters through one file.
@@ -196,16 +204,19 @@ func TestKeptFileIsReplacedOnlyByALaterBackup(t *testing.T) {
 }
 
 func TestBackupFailsIfTheOldFileCannotBeKept(t *testing.T) {
-	withSessions(t)
-	t.Chdir(t.TempDir())
-	name := strings.Repeat("n", 244) // The temporary file's name fits into 255 bytes, but the kept file's does not.
-	old := backupStart("", time.Now(), 10_000)
-	putFile(t, name, old)
-	if code, _, notes := runWithStatus(t, "backup", name); code != 1 || !strings.Contains(notes, "was not replaced") {
-		t.Errorf("exit status %d, printed %q", code, notes)
-	}
-	expectFiles(t, name)
-	expectContent(t, name, old)
+	inBackupBubble(t, func(t *testing.T) {
+		withSessions(t)
+		t.Chdir(t.TempDir())
+		name := strings.Repeat("n", 244) // The temporary file's name fits into 255 bytes, but the kept file's does not.
+		old := backupStart("", time.Now(), 10_000)
+		putFile(t, name, old)
+		code, _, notes := runWithStatus(t, "backup", name)
+		if code != 1 || !strings.Contains(notes, "was not replaced") {
+			t.Errorf("exit status %d, printed %q", code, notes)
+		}
+		expectFiles(t, name)
+		expectContent(t, name, old)
+	})
 }
 
 func TestOldFileStaysIfTheCommitFails(t *testing.T) {
@@ -224,14 +235,14 @@ func TestOldFileStaysIfTheCommitFails(t *testing.T) {
 
 // TestSlowJobDoesNotReplaceTheKeptFile lets a job finish between another job's decision to keep a file and its action.
 func TestSlowJobDoesNotReplaceTheKeptFile(t *testing.T) {
-	withSessions(t)
 	const id, kept = "0123456789abcdef", "nightly.kept-0123456789abcdef"
 	good := backupStart(id, time.Now(), 10_000)
 	for name, keep := range map[string]func(backupFile) error{
 		"link": keepBackup,
 		"copy": func(old backupFile) error { return copyBackupFile(old, kept) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runBackupBubble(t, name, func(t *testing.T) {
+			withSessions(t)
 			t.Chdir(t.TempDir())
 			putFile(t, "nightly", good)
 			old, _, err := inspectBackup("nightly")

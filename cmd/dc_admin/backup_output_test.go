@@ -38,16 +38,21 @@ func openPipe(t *testing.T) (w *os.File, drain func() []byte) {
 }
 
 func TestRedirectedBackupIsIntact(t *testing.T) {
-	withSessions(t, "alpha")
-	t.Setenv("DC_ADMIN_MISSPELLED", "1") // This variable and -json each cause a warning before the backup.
+	runCase := func(name string, test func(*testing.T)) {
+		runBackupBubble(t, name, func(t *testing.T) {
+			withSessions(t, "alpha")
+			t.Setenv("DC_ADMIN_MISSPELLED", "1") // This variable and -json each cause a warning before the backup.
+			test(t)
+		})
+	}
 	args := []string{"backup", "-", "-json"}
 
-	t.Run("one file", func(t *testing.T) {
+	runCase("one file", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "backup")
 		testutil.OK(t, run(t.Context(), args, openOutput(t, path, 0), openOutput(t, path, 0)))
 		mustRun(t, "restore", "-discard", path)
 	})
-	t.Run("pipes that are merged later", func(t *testing.T) {
+	runCase("pipes that are merged later", func(t *testing.T) {
 		stdout, drainStdout := openPipe(t)
 		stderr, drainStderr := openPipe(t)
 		testutil.OK(t, run(t.Context(), args, stdout, stderr))
@@ -55,7 +60,7 @@ func TestRedirectedBackupIsIntact(t *testing.T) {
 		_, err := offline.ReadBackup(bytes.NewReader(merged), nil)
 		testutil.OK(t, err)
 	})
-	t.Run("sockets, which sshd may use instead of pipes", func(t *testing.T) {
+	runCase("sockets, which sshd may use instead of pipes", func(t *testing.T) {
 		ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 		testutil.OK(t, err)
 		stdout := os.NewFile(uintptr(ends[0]), "stdout")
@@ -67,13 +72,13 @@ func TestRedirectedBackupIsIntact(t *testing.T) {
 			t.Errorf("got the notices %q", notices)
 		}
 	})
-	t.Run("standard output by name", func(t *testing.T) {
+	runCase("standard output by name", func(t *testing.T) {
 		testutil.NeedsLinux(t, "the links in /dev/fd")
 		out := openOutput(t, filepath.Join(t.TempDir(), "backup"), 0)
 		testutil.OK(t, run(t.Context(), []string{"backup", fmt.Sprint("/dev/fd/", out.Fd())}, out, out))
 		mustRun(t, "restore", "-discard", out.Name())
 	})
-	t.Run("separate notices", func(t *testing.T) {
+	runCase("separate notices", func(t *testing.T) {
 		out := openOutput(t, filepath.Join(t.TempDir(), "backup"), 0)
 		stderr, drain := openPipe(t)
 		testutil.OK(t, run(t.Context(), args, out, stderr))
@@ -84,26 +89,31 @@ func TestRedirectedBackupIsIntact(t *testing.T) {
 }
 
 func TestBackupIntoUsedFileFails(t *testing.T) {
-	withSessions(t, "alpha")
-	for name, flags := range map[string]int{"appended": os.O_APPEND, "overwritten in part": 0} {
-		path := filepath.Join(t.TempDir(), "backup")
-		testutil.OK(t, os.WriteFile(path, bytes.Repeat([]byte("nohup: ignoring input\n"), 100), 0o600))
-		err := run(t.Context(), []string{"backup", "-"}, openOutput(t, path, flags), io.Discard)
-		if !strings.Contains(fmt.Sprint(err), "bytes of other data") {
-			t.Errorf("%s: got %v", name, err)
+	inBackupBubble(t, func(t *testing.T) {
+		withSessions(t, "alpha")
+		for name, flags := range map[string]int{"appended": os.O_APPEND, "overwritten in part": 0} {
+			path := filepath.Join(t.TempDir(), "backup")
+			testutil.OK(t, os.WriteFile(path, bytes.Repeat([]byte("nohup: ignoring input\n"), 100), 0o600))
+			err := run(t.Context(), []string{"backup", "-"}, openOutput(t, path, flags), io.Discard)
+			if !strings.Contains(fmt.Sprint(err), "bytes of other data") {
+				t.Errorf("%s: got %v", name, err)
+			}
+			_, _, notes := runWithStatus(t, "backup", "-verify", path)
+			if !strings.Contains(notes, "an intact backup") {
+				t.Errorf("%s: -verify printed %q", name, notes)
+			}
 		}
-		if _, _, notes := runWithStatus(t, "backup", "-verify", path); !strings.Contains(notes, "an intact backup") {
-			t.Errorf("%s: -verify printed %q", name, notes)
-		}
-	}
+	})
 }
 
 func TestSalvageNeedsSeparateStandardError(t *testing.T) {
-	withSessions(t, "alpha")
-	out, drain := openPipe(t)
-	defer drain()
-	err := run(t.Context(), []string{"backup", "-salvage", "-"}, out, out)
-	if !strings.Contains(fmt.Sprint(err), "redirect standard error") {
-		t.Errorf("got %v", err)
-	}
+	inBackupBubble(t, func(t *testing.T) {
+		withSessions(t, "alpha")
+		out, drain := openPipe(t)
+		defer drain()
+		err := run(t.Context(), []string{"backup", "-salvage", "-"}, out, out)
+		if !strings.Contains(fmt.Sprint(err), "redirect standard error") {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -80,7 +80,7 @@ func TestVictimsForRoom(t *testing.T) {
 func connectToNode(t *testing.T) *admin.Client {
 	socket := strings.TrimPrefix(os.Getenv("DC_ADMIN_CONNECT"), "UNIX:")
 	client := admin.NewClient(func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
+		return testutil.NetworkOf(t).Dial(ctx, socket)
 	})
 	t.Cleanup(client.Close)
 	return client
@@ -98,7 +98,7 @@ func TestRoomIsMadeOnlyWhileThatHelps(t *testing.T) {
 		"a snapshot holds space": {err: syscall.ENOSPC, rooms: []int64{0, 0}, deleted: 1, fails: true},
 		"another error":          {err: syscall.EIO, rooms: []int64{0}, fails: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runBackupBubble(t, name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			_, id := newCluster(t, 1000)
 			nights := putNights(t, id, 2002, 4, nightBytes)
@@ -120,18 +120,20 @@ func TestRoomIsMadeOnlyWhileThatHelps(t *testing.T) {
 }
 
 func TestFullDiskCostsNoBackupInVain(t *testing.T) {
-	dir := testutil.SmallDisk(t, 8*64<<10)
-	t.Chdir(dir)
-	s, id := newCluster(t, 8*nightBytes)
-	nights := putNights(t, id, 2002, 4, nightBytes)
-	code, _, notes := runWithStatus(t, "backup", dir)
-	if code != 1 || !strings.Contains(notes, "no backup was deleted") {
-		t.Errorf("exit status %d, printed %q", code, notes)
-	}
-	expectDir(t, ".", nights...)
+	inBackupBubble(t, func(t *testing.T) {
+		dir := testutil.SmallDisk(t, 8*64<<10)
+		t.Chdir(dir)
+		s, id := newCluster(t, 8*nightBytes)
+		nights := putNights(t, id, 2002, 4, nightBytes)
+		code, _, notes := runWithStatus(t, "backup", dir)
+		if code != 1 || !strings.Contains(notes, "no backup was deleted") {
+			t.Errorf("exit status %d, printed %q", code, notes)
+		}
+		expectDir(t, ".", nights...)
 
-	putValue(t, s, 11*nightBytes/2)
-	name, _ := backupToWorkingDir(t)
-	mustRun(t, "backup", "-verify", name)
-	expectDir(t, ".", append(nights[2:], filepath.Base(name))...)
+		putValue(t, s, 11*nightBytes/2)
+		name, _ := backupToWorkingDir(t)
+		mustRun(t, "backup", "-verify", name)
+		expectDir(t, ".", append(nights[2:], filepath.Base(name))...)
+	})
 }

@@ -38,6 +38,8 @@ type rotation struct {
 	// They are at the start of old if isMisdated is set, and at its end otherwise.
 	isMisdated bool
 	later      int
+	// lastResort holds the loss file, if there is one. It is deleted if the old backups cannot make enough room.
+	lastResort []backupFile
 	// isIntact reports whether a backup passes "backup -verify".
 	isIntact func(backupFile) (bool, error)
 }
@@ -61,6 +63,7 @@ func (c *call) openRotation(ctx context.Context, dir, addedPath string, added ba
 	}
 	old := slices.DeleteFunc(all, func(b backupFile) bool { return b.path == addedPath })
 	r := newRotation(added, old, time.Now(), stat.ModTime())
+	r.lastResort = lossFileOf(dir).list()
 	r.isIntact = c.integrityChecker(ctx)
 	return r, nil
 }
@@ -90,12 +93,7 @@ func (c *call) integrityChecker(ctx context.Context) func(backupFile) (bool, err
 		if isIntact, isKnown := known[b.path]; isKnown {
 			return isIntact, nil
 		}
-		f, err := os.Open(b.path)
-		if err != nil {
-			return false, err
-		}
-		defer f.Close()
-		_, err = c.readBackup(ctx, f)
+		_, err := c.readBackupFile(ctx, b.path)
 		isDamaged := errors.Is(err, offline.ErrBackupDamaged) || errors.Is(err, offline.ErrNoBackup)
 		if err != nil && !isDamaged {
 			return false, err

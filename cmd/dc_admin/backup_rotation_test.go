@@ -11,17 +11,19 @@ import (
 )
 
 func TestBackupsFromTheFutureAreDeletedFirst(t *testing.T) {
-	t.Chdir(t.TempDir())
-	_, id := newCluster(t, 1000)
-	want := slices.Concat(putNights(t, id, 2200, maxBackups-1, 1000), putNights(t, id, 2001, 1, 1000))
-	for night := range maxBackups {
-		name, warnings := backupToWorkingDir(t)
-		if strings.Contains(warnings, "in the future") != (night < maxBackups-1) {
-			t.Errorf("night %d has the warnings %q", night, warnings)
+	inBackupBubble(t, func(t *testing.T) {
+		t.Chdir(t.TempDir())
+		_, id := newCluster(t, 1000)
+		want := slices.Concat(putNights(t, id, 2200, maxBackups-1, 1000), putNights(t, id, 2001, 1, 1000))
+		for night := range maxBackups {
+			name, warnings := backupToWorkingDir(t)
+			if strings.Contains(warnings, "in the future") != (night < maxBackups-1) {
+				t.Errorf("night %d has the warnings %q", night, warnings)
+			}
+			want = append(want[1:], name)
+			expectDir(t, ".", want...)
 		}
-		want = append(want[1:], name)
-		expectDir(t, ".", want...)
-	}
+	})
 }
 
 // rotateAt adds a backup with the given date to the working directory, while the other clocks show now. It returns the
