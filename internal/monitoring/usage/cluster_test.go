@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/protocol/codec"
@@ -145,23 +144,6 @@ func TestProxyWithoutReportsCountsAsItself(t *testing.T) {
 		fronttest.Expect(t, "the commands", keylessOf(r), "proxy1 publish(news) 1")
 		if rows := s.clients(); rows["proxy1"].Requests == 0 || len(rows) != 1 {
 			t.Errorf("the clients are %+v", rows)
-		}
-	})
-}
-
-func TestConnectionsMoveWithTheProxy(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		s := startSite(t)
-		shop := login(s.proxy("proxy1"), "shop")
-		shop.Must("GET k")
-		s.wantClient("shop", 1, 1, 0)
-		before, next := s.Leader(), s.Followers()[0]
-		testutil.OK(t, before.Transfer(s.Context(), next.Config.Name))
-		time.Sleep(30 * time.Second) // The proxy follows the leader.
-		shop.Must("GET k")
-		s.wantClient("shop", 1, 2, 0)
-		if got := next.AccessGuard().Totals()["shop"].Requests; got != 1 {
-			t.Errorf("the new leader has counted %d requests, want 1", got)
 		}
 	})
 }

@@ -61,19 +61,11 @@ func (s *site) proxy(name string, nodes ...*testcluster.Node) testsite.Endpoint 
 }
 
 // settle lets the proxies connect and report. The clock is fake.
-func (s *site) settle() { time.Sleep(2 * time.Second) }
-
-// An authServer serves all its listeners like -redis-auth.
-type authServer struct{ *resp.Server }
-
-func (s authServer) Serve(l net.Listener) error { return s.ServeAuth(l) }
+func (s *site) settle() { synctest.Sleep(2 * time.Second) }
 
 // login connects the named application to the host of e, and selects the application's database.
 func login(e testsite.Endpoint, name string) fronttest.RedisConn {
-	host := *e.Host
-	host.Redis = authServer{host.Redis.(*resp.Server)}
-	e.Host, e.Password = &host, passwordOf(name)
-	return e.Connect(map[string]string{"shop": "SELECT 1", "blog": "SELECT 2"}[name])
+	return e.WithPassword(passwordOf(name)).Connect(map[string]string{"shop": "SELECT 1", "blog": "SELECT 2"}[name])
 }
 
 // eachPlace runs test in a bubble for the clients of a follower, and for those of a proxy.
@@ -123,8 +115,7 @@ func (s *site) hotDuring(load func()) hot.Report {
 		report, err = inspect.Of(s.Followers()[0].Store).Hot(s.T.Context(), hot.Query{Duration: 5 * time.Second})
 		done <- err
 	}()
-	time.Sleep(time.Second) // The clock is fake. It advances once all nodes and proxies are counting.
-	synctest.Wait()
+	synctest.Sleep(time.Second) // The clock is fake. It advances once all nodes and proxies are counting.
 	load()
 	testutil.OK(s.T, <-done)
 	return report
