@@ -33,6 +33,7 @@ func (p fakeServer) serve(nc net.Conn) {
 	defer nc.Close()
 	r := wire.NewReader(nc, wire.Requests)
 	for {
+		time.Sleep(time.Millisecond) // A fake clock advances only while the benchmark waits.
 		var m wire.Message
 		if r.Read(&m) != nil || !p(nc, m) {
 			return
@@ -80,8 +81,7 @@ func TestBenchAgainstPeers(t *testing.T) {
 		"none": {func(net.Conn, wire.Message) bool { return false }, "connection lost"},
 	} {
 		for mode, persistent := range map[string]bool{"kept": true, "each time": false} {
-			t.Run(name+"/"+mode, func(t *testing.T) {
-				t.Parallel()
+			testutil.RunBubble(t, name+"/"+mode, func(t *testing.T) {
 				cfg := benchConfig(t, "add=1", tt.peer.listen(t))
 				cfg.Persistent, cfg.Pipeline, cfg.DataMax = persistent, 1, codec.MaxAddData
 				r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 || r.Errors[tt.error] > 0 })
@@ -99,11 +99,13 @@ func TestBenchAgainstPeers(t *testing.T) {
 
 // TestBenchRequestTimeout checks that a benchmark abandons a request after RequestTimeout, and then sends another.
 func TestBenchRequestTimeout(t *testing.T) {
-	silent := fakeServer(func(net.Conn, wire.Message) bool { return true })
-	cfg := benchConfig(t, "add=1", silent.listen(t))
-	cfg.Pipeline, cfg.RequestTimeout = 1, 30*time.Millisecond
-	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Errors["no answer in time"] >= 2 })
-	if r.Errors["no answer in time"] < 2 || r.Total.Good > 0 {
-		t.Errorf("unexpected result: %d successful responses, errors %v", r.Total.Good, r.Errors)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		silent := fakeServer(func(net.Conn, wire.Message) bool { return true })
+		cfg := benchConfig(t, "add=1", silent.listen(t))
+		cfg.Pipeline, cfg.RequestTimeout = 1, 30*time.Millisecond
+		r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Errors["no answer in time"] >= 2 })
+		if r.Errors["no answer in time"] < 2 || r.Total.Good > 0 {
+			t.Errorf("unexpected result: %d successful responses, errors %v", r.Total.Good, r.Errors)
+		}
+	})
 }

@@ -156,9 +156,9 @@ func (w *recordingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 var openers = map[string]func([]wire.Address) func(int) (store.Store, error){"Servers": Servers, "EachTime": EachTime}
 
 func TestBarrageOverTheWire(t *testing.T) {
-	address, _ := storetest.Serve(t, storetest.NewMemory(t), "")
 	for name, open := range openers {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			address, _ := storetest.Serve(t, storetest.NewMemory(t), "")
 			cfg := barrageConfig(nil)
 			cfg.Open, cfg.Ops, cfg.Workers, cfg.DataMax = open([]wire.Address{address}), 1000, 2, codec.MaxAddData
 			if r, err := RunBarrage(t.Context(), cfg); err != nil || r.Ops != 1000 {
@@ -169,30 +169,34 @@ func TestBarrageOverTheWire(t *testing.T) {
 }
 
 func TestBarrageWithoutServer(t *testing.T) {
-	nobody := []wire.Address{testutil.Address(t, "IP:127.0.0.1:1")}
-	for name, open := range openers {
-		cfg := barrageConfig(nil)
-		cfg.Open = open(nobody)
-		_, err := RunBarrage(t.Context(), cfg)
-		if err == nil || !strings.HasPrefix(err.Error(), "cannot connect to IP:127.0.0.1:1: ") {
-			t.Errorf("%s: got %v, want a connection error", name, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		nobody := []wire.Address{testutil.Address(t, "IP:127.0.0.1:1")}
+		for name, open := range openers {
+			cfg := barrageConfig(nil)
+			cfg.Open = open(nobody)
+			_, err := RunBarrage(t.Context(), cfg)
+			if err == nil || !strings.HasPrefix(err.Error(), "cannot connect to IP:127.0.0.1:1: ") {
+				t.Errorf("%s: got %v, want a connection error", name, err)
+			}
 		}
-	}
+	})
 }
 
 // TestBarrageLosesServer checks that a server that stops is reported as not responding, rather than as responding
 // incorrectly.
 func TestBarrageLosesServer(t *testing.T) {
-	store := &stoppingStore{Store: storetest.NewMemory(t)}
-	address, stop := storetest.Serve(t, store, "")
-	store.stop = stop
-	cfg := barrageConfig(nil)
-	cfg.Open = EachTime([]wire.Address{address})
-	_, err := RunBarrage(t.Context(), cfg)
-	var wrong *WrongAnswer
-	if !errors.As(err, &wrong) || !strings.HasPrefix(err.Error(), "no response to operation ") {
-		t.Errorf("RunBarrage returned the wrong error: %v", err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		store := &stoppingStore{Store: storetest.NewMemory(t)}
+		address, stop := storetest.Serve(t, store, "")
+		store.stop = stop
+		cfg := barrageConfig(nil)
+		cfg.Open = EachTime([]wire.Address{address})
+		_, err := RunBarrage(t.Context(), cfg)
+		var wrong *WrongAnswer
+		if !errors.As(err, &wrong) || !strings.HasPrefix(err.Error(), "no response to operation ") {
+			t.Errorf("RunBarrage returned the wrong error: %v", err)
+		}
+	})
 }
 
 // A stoppingStore is a test store that stops its own server when it receives the 20th Have request.

@@ -28,15 +28,15 @@ func benchConfig(t *testing.T, mix string, addresses ...wire.Address) BenchConfi
 }
 
 func TestBench(t *testing.T) {
-	m := storetest.NewMemory(t)
-	a, _ := storetest.Serve(t, m, "")
-	b, _ := storetest.Serve(t, m, "")
 	for name, change := range map[string]func(*BenchConfig){
 		"pipelined":  func(*BenchConfig) {},
 		"one by one": func(c *BenchConfig) { c.Pipeline = 1 },
 		"each time":  func(c *BenchConfig) { c.Persistent, c.Pipeline = false, 1 },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			m := storetest.NewMemory(t)
+			a, _ := storetest.Serve(t, m, "")
+			b, _ := storetest.Serve(t, m, "")
 			cfg := benchConfig(t, "add=3,get=3,have=2,remove=2", a, b)
 			change(&cfg)
 			r := runBenchUntil(t, cfg, allOpsSucceeded)
@@ -72,51 +72,55 @@ func TestBench(t *testing.T) {
 // TestBenchRunsRepeatedly checks that a rate-limited Bench can run several times with the same preloaded sessions. It
 // also checks that the method Bench.Keep removes all but the requested number of those sessions.
 func TestBenchRunsRepeatedly(t *testing.T) {
-	m := storetest.NewMemory(t)
-	a, _ := storetest.Serve(t, m, "")
-	cfg := benchConfig(t, "get=1", a)
-	cfg.Open, cfg.Addresses, cfg.PreloadTimeout = Servers(cfg.Addresses), nil, time.Hour
-	b, err := NewBench(t.Context(), cfg)
-	if err != nil || m.Len() != cfg.Sessions {
-		t.Fatalf("got %d preloaded sessions and error %v, want %d", m.Len(), err, cfg.Sessions)
-	}
-	added := 0
-	for _, mix := range []string{"add=1,get=1", "get=1", "add=1"} {
-		b.Mix, err = ParseMix(mix)
-		testutil.OK(t, err)
-		b.Rate = 200
-		r, err := b.Run(t.Context())
-		testutil.OK(t, err)
-		if most := uint64(b.Rate*b.Duration.Seconds()) + uint64(b.Workers); r.Total.Good == 0 || r.Total.Good > most ||
-			r.Total.Errors > 0 || r.Total.Missed > 0 {
-			t.Errorf("%s: %+v, errors %v", mix, r.Total, r.Errors)
+	testutil.Bubble(t, func(t *testing.T) {
+		m := storetest.NewMemory(t)
+		a, _ := storetest.Serve(t, m, "")
+		cfg := benchConfig(t, "get=1", a)
+		cfg.Open, cfg.Addresses, cfg.PreloadTimeout = Servers(cfg.Addresses), nil, time.Hour
+		b, err := NewBench(t.Context(), cfg)
+		if err != nil || m.Len() != cfg.Sessions {
+			t.Fatalf("got %d preloaded sessions and error %v, want %d", m.Len(), err, cfg.Sessions)
 		}
-		if mix == "get=1" && m.Len() != cfg.Sessions+added {
-			t.Errorf("the number of sessions changed to %d after %s", m.Len(), mix)
+		added := 0
+		for _, mix := range []string{"add=1,get=1", "get=1", "add=1"} {
+			b.Mix, err = ParseMix(mix)
+			testutil.OK(t, err)
+			b.Rate = 200
+			r, err := b.Run(t.Context())
+			testutil.OK(t, err)
+			most := uint64(b.Rate*b.Duration.Seconds()) + uint64(b.Workers)
+			if r.Total.Good == 0 || r.Total.Good > most || r.Total.Errors > 0 || r.Total.Missed > 0 {
+				t.Errorf("%s: %+v, errors %v", mix, r.Total, r.Errors)
+			}
+			if mix == "get=1" && m.Len() != cfg.Sessions+added {
+				t.Errorf("the number of sessions changed to %d after %s", m.Len(), mix)
+			}
+			added = m.Len() - cfg.Sessions
 		}
-		added = m.Len() - cfg.Sessions
-	}
-	if err := b.Keep(t.Context(), 7); err != nil || m.Len() != 7+added || b.Sessions != 7 {
-		t.Errorf("Keep left %d sessions with error %v, want %d", m.Len(), err, 7+added)
-	}
-	id, data := b.Session(6)
-	if got, err := m.Get(t.Context(), id); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("a kept session is missing or changed: %v", err)
-	}
+		if err := b.Keep(t.Context(), 7); err != nil || m.Len() != 7+added || b.Sessions != 7 {
+			t.Errorf("Keep left %d sessions with error %v, want %d", m.Len(), err, 7+added)
+		}
+		id, data := b.Session(6)
+		if got, err := m.Get(t.Context(), id); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("a kept session is missing or changed: %v", err)
+		}
+	})
 }
 
 // TestBenchReallyAdds checks that the number of sessions in the store matches the number of ADDs that the benchmark
 // reports.
 func TestBenchReallyAdds(t *testing.T) {
-	m := storetest.NewMemory(t)
-	a, _ := storetest.Serve(t, m, "")
-	r, err := RunBench(t.Context(), benchConfig(t, "add=1", a))
-	testutil.OK(t, err)
-	// Allow the store to hold a few more sessions than were reported, because requests in flight at the end of the run
-	// are not counted.
-	if n := uint64(m.Len()); n < r.Total.Good || n > r.Total.Good+3*4 {
-		t.Errorf("%d sessions after %d ADDs", n, r.Total.Good)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		m := storetest.NewMemory(t)
+		a, _ := storetest.Serve(t, m, "")
+		r, err := RunBench(t.Context(), benchConfig(t, "add=1", a))
+		testutil.OK(t, err)
+		// Allow the store to hold a few more sessions than were reported, because requests in flight at the end of the
+		// run are not counted.
+		if n := uint64(m.Len()); n < r.Total.Good || n > r.Total.Good+3*4 {
+			t.Errorf("%d sessions after %d ADDs", n, r.Total.Good)
+		}
+	})
 }
 
 func TestBenchCountsWhatIsWrong(t *testing.T) {
@@ -129,7 +133,7 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 		"duplicates": {&storetest.Faulty{Deny: true}, "add=1", "MATCHING_SESSION"},
 		"failing":    {&storetest.Faulty{Fail: true}, "add=1", "DISCONNECTED"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			tt.store.Store, tt.store.Every = storetest.NewMemory(t), 20
 			a, _ := storetest.Serve(t, tt.store, "")
 			r := runBenchUntil(t, benchConfig(t, tt.mix, a), func(r *Result) bool {
@@ -145,13 +149,15 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 
 // TestBenchMisses checks that "not found" counts as a successful response and as a miss, not as an error.
 func TestBenchMisses(t *testing.T) {
-	a, _ := storetest.Serve(t, &storetest.Faulty{Store: storetest.NewMemory(t), Forget: true, Every: 10}, "")
-	r := runBenchUntil(t, benchConfig(t, "get=1", a), func(r *Result) bool {
-		return r.Total.Missed > 0 && r.Total.Missed < r.Total.Good
+	testutil.Bubble(t, func(t *testing.T) {
+		a, _ := storetest.Serve(t, &storetest.Faulty{Store: storetest.NewMemory(t), Forget: true, Every: 10}, "")
+		r := runBenchUntil(t, benchConfig(t, "get=1", a), func(r *Result) bool {
+			return r.Total.Missed > 0 && r.Total.Missed < r.Total.Good
+		})
+		if r.Total.Missed == 0 || r.Total.Missed >= r.Total.Good || r.Total.Errors != 0 {
+			t.Errorf("unexpected result: %+v", r)
+		}
 	})
-	if r.Total.Missed == 0 || r.Total.Missed >= r.Total.Good || r.Total.Errors != 0 {
-		t.Errorf("unexpected result: %+v", r)
-	}
 }
 
 // TestBenchOutlivesServer checks that a benchmark counts errors while its server is down, and continues when the server
@@ -162,7 +168,7 @@ func TestBenchOutlivesServer(t *testing.T) {
 		"one by one": func(c *BenchConfig) { c.Pipeline = 1 },
 		"each time":  func(c *BenchConfig) { c.Persistent, c.Pipeline = false, 1 },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			m := storetest.NewMemory(t)
 			a, stop := storetest.Serve(t, m, "")
 			at := strings.TrimPrefix(a.String(), "IP:")
@@ -198,6 +204,7 @@ func TestBenchOutlivesServer(t *testing.T) {
 
 // TestOverTLS checks that benchmarks and ledgers can connect to a server over TLS.
 func TestOverTLS(t *testing.T) {
+	testutil.Large(t)
 	web := httptest.NewTLSServer(nil) // used only for its certificate
 	web.Close()
 	free, err := procs.FreeAddresses(1)
@@ -234,51 +241,55 @@ func TestOverTLS(t *testing.T) {
 
 // TestBenchWithOneServerDown checks that a benchmark runs even if one of its servers is down from the start.
 func TestBenchWithOneServerDown(t *testing.T) {
-	a, _ := storetest.Serve(t, storetest.NewMemory(t), "")
-	cfg := benchConfig(t, "get=1", testutil.Address(t, "UNIX:/nobody/listens"), a)
-	cfg.Pipeline = 1
-	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 && r.Errors["no connection"] > 0 })
-	if r.Total.Good == 0 || r.Total.Missed > 0 || r.Errors["no connection"] == 0 {
-		t.Errorf("unexpected result: %+v", r)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		a, _ := storetest.Serve(t, storetest.NewMemory(t), "")
+		cfg := benchConfig(t, "get=1", testutil.Address(t, "UNIX:/nobody/listens"), a)
+		cfg.Pipeline = 1
+		r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 && r.Errors["no connection"] > 0 })
+		if r.Total.Good == 0 || r.Total.Missed > 0 || r.Errors["no connection"] == 0 {
+			t.Errorf("unexpected result: %+v", r)
+		}
+	})
 }
 
 func TestBenchThatCannotStart(t *testing.T) {
-	nobody := testutil.Address(t, "IP:127.0.0.1:1")
-	_, err := RunBench(t.Context(), benchConfig(t, "get=1", nobody))
-	if err == nil || !strings.Contains(err.Error(), "connect to IP:127.0.0.1:1") {
-		t.Errorf("without a server: got %v, want a connection error", err)
-	}
-	for name, change := range map[string]func(*BenchConfig){
-		"no address":  func(c *BenchConfig) { c.Addresses = nil },
-		"no workers":  func(c *BenchConfig) { c.Workers = 0 },
-		"no pipeline": func(c *BenchConfig) { c.Pipeline = 0 },
-		"pipeline":    func(c *BenchConfig) { c.Persistent = false },
-		"no duration": func(c *BenchConfig) { c.Duration = 0 },
-		"no sessions": func(c *BenchConfig) { c.Sessions = 0 },
-		"sizes":       func(c *BenchConfig) { c.DataMin = 0 },
-		"no mix":      func(c *BenchConfig) { c.Mix = Mix{} },
-		"timeout":     func(c *BenchConfig) { c.Timeout = -1 },
-	} {
-		cfg := benchConfig(t, "get=1", nobody)
-		change(&cfg)
-		if _, err := RunBench(t.Context(), cfg); err == nil || strings.Contains(err.Error(), "connect to IP:") {
-			t.Errorf("%s: got %v, want a configuration error", name, err)
+	testutil.Bubble(t, func(t *testing.T) {
+		nobody := testutil.Address(t, "IP:127.0.0.1:1")
+		_, err := RunBench(t.Context(), benchConfig(t, "get=1", nobody))
+		if err == nil || !strings.Contains(err.Error(), "connect to IP:127.0.0.1:1") {
+			t.Errorf("without a server: got %v, want a connection error", err)
 		}
-	}
+		for name, change := range map[string]func(*BenchConfig){
+			"no address":  func(c *BenchConfig) { c.Addresses = nil },
+			"no workers":  func(c *BenchConfig) { c.Workers = 0 },
+			"no pipeline": func(c *BenchConfig) { c.Pipeline = 0 },
+			"pipeline":    func(c *BenchConfig) { c.Persistent = false },
+			"no duration": func(c *BenchConfig) { c.Duration = 0 },
+			"no sessions": func(c *BenchConfig) { c.Sessions = 0 },
+			"sizes":       func(c *BenchConfig) { c.DataMin = 0 },
+			"no mix":      func(c *BenchConfig) { c.Mix = Mix{} },
+			"timeout":     func(c *BenchConfig) { c.Timeout = -1 },
+		} {
+			cfg := benchConfig(t, "get=1", nobody)
+			change(&cfg)
+			if _, err := RunBench(t.Context(), cfg); err == nil || strings.Contains(err.Error(), "connect to IP:") {
+				t.Errorf("%s: got %v, want a configuration error", name, err)
+			}
+		}
+	})
 }
 
 // TestBenchOfRecords checks that a benchmark can load, store and erase records of any size, in every connection mode.
 func TestBenchOfRecords(t *testing.T) {
-	m := storetest.NewMemory(t)
-	a, _ := storetest.Serve(t, m, "")
 	for name, change := range map[string]func(*BenchConfig){
 		"pipelined":  func(*BenchConfig) {},
 		"one by one": func(c *BenchConfig) { c.Pipeline = 1 },
 		"each time":  func(c *BenchConfig) { c.Persistent, c.Pipeline = false, 1 },
 		"stores":     func(c *BenchConfig) { c.Open, c.Pipeline = EachTime(c.Addresses), 1 },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			m := storetest.NewMemory(t)
+			a, _ := storetest.Serve(t, m, "")
 			cfg := benchConfig(t, "load=5,store=3,erase=2", a)
 			cfg.DataMin, cfg.DataMax, cfg.Sessions = 1, wire.MaxValue, 5
 			change(&cfg)
@@ -286,7 +297,6 @@ func TestBenchOfRecords(t *testing.T) {
 			if len(r.Errors) > 0 || m.Len() > cfg.Sessions*2 {
 				t.Errorf("errors: %v, %d records", r.Errors, m.Len())
 			}
-			_ = m.Clear(t.Context())
 		})
 	}
 }

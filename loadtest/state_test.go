@@ -109,10 +109,10 @@ func TestStateBarrageFindsWrongStores(t *testing.T) {
 }
 
 func TestStateBarrageOverTheWire(t *testing.T) {
-	m := storetest.NewMemory(t)
-	address, _ := storetest.Serve(t, m, "")
 	for name, open := range openers {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			m := storetest.NewMemory(t)
+			address, _ := storetest.Serve(t, m, "")
 			cfg := barrageConfig(nil)
 			cfg.State, cfg.Open, cfg.Ops, cfg.Workers = true, open([]wire.Address{address}), 1000, 2
 			cfg.DataMax, cfg.Sessions = 2*wire.MaxPayload, 20

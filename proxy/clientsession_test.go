@@ -58,12 +58,12 @@ func TestRegistersAgainAfterOverload(t *testing.T) {
 		for range maxInFlight {
 			w.begin(wire.OpHave, "slow")
 		}
-		time.Sleep(proxy.DefaultTimeout / 10)
+		synctest.Sleep(proxy.DefaultTimeout / 10)
 		if synctest.Wait(); w.dedup.clients != clients {
 			t.Error("the proxy has registered although the connection was full")
 		}
 		close(resume)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 
 		w.closeAfterWrites(w.servers[0])
 		w.want(nil, wire.OpAdd, "y")

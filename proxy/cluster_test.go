@@ -70,7 +70,7 @@ func (w *testEnv) wantRequestsAt(names string, d time.Duration) {
 	for _, f := range w.servers {
 		f.takeOps()
 	}
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
+	for end := time.Now().Add(d); time.Now().Before(end); synctest.Sleep(250 * time.Millisecond) {
 		_ = w.request(wire.OpHave, "id") // Only the server that receives the request matters.
 	}
 	for _, f := range w.servers {
@@ -158,7 +158,7 @@ func TestStaysWithItsCluster(t *testing.T) {
 			b.stop()
 			c.set(func(wire.Op, []byte) action { return refuse })
 			w.wantRequestsAt("c", time.Second)
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			w.wantRequestsAt("", time.Second)
 			c.stop()
 			w.wantRequestsAt("", 5*time.Second)
@@ -214,10 +214,10 @@ func TestFollowsItsCluster(t *testing.T) {
 		for _, f := range w.servers {
 			f.stop()
 		}
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		a.restartIn(recovered)
 		for a.connCount() < 2 {
-			time.Sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		b.start()
 		w.wantRequestsAt("b", time.Minute)

@@ -81,7 +81,7 @@ func TestServerFreezes(t *testing.T) {
 		w.want(nil, wire.OpAdd, "old")
 
 		w.servers[0].thaw()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("a")
 		(<-w.begin(wire.OpHave, "old")).want(t, nil, 0) // the delayed REMOVE was not applied a second time
 	})
@@ -91,7 +91,7 @@ func TestServerFreezes(t *testing.T) {
 func TestStandbyFreezes(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[1].freeze()
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		if s := w.Status().Servers[1]; s.State != proxy.Down || !strings.Contains(s.Error, "no response") {
 			t.Errorf("the frozen standby is %v: %s", s.State, s.Error)
 		}
@@ -104,7 +104,7 @@ func TestStandbyFreezes(t *testing.T) {
 func TestOnlyServerFreezes(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		for range 10 {
-			time.Sleep(proxy.DefaultTimeout) // give the server time to become ready
+			synctest.Sleep(proxy.DefaultTimeout) // give the server time to become ready
 			w.servers[0].freeze()
 			var under []<-chan outcome
 			for _, op := range allOps {
@@ -126,7 +126,7 @@ func TestOnlyServerFreezes(t *testing.T) {
 func TestFirstChoiceReturns(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
-		time.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		a.stop()
 		w.want(nil, wire.OpAdd, "x")
 		w.wantUsed("b")
@@ -143,7 +143,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 		// Wait until the proxy switches back to server a, while the slow write is still in flight on server b.
 		for w.used() != "a" {
 			w.want(nil, wire.OpGet, "x")
-			time.Sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		close(gate)
 		(<-slow).want(t, nil, proxy.DefaultTimeout)
@@ -164,20 +164,20 @@ func TestFlappingFirstChoice(t *testing.T) {
 		moves, last := 0, ""
 		for range 5 * 60 {
 			a.start()
-			time.Sleep(900 * time.Millisecond)
+			synctest.Sleep(900 * time.Millisecond)
 			w.want(wire.NotOK, wire.OpHave, "x")
 			if name := w.used(); name != last {
 				moves, last = moves+1, name
 			}
 			a.stop()
-			time.Sleep(100 * time.Millisecond)
+			synctest.Sleep(100 * time.Millisecond)
 			w.want(wire.NotOK, wire.OpHave, "x")
 		}
 		if moves > 10 {
 			t.Errorf("the active server changed %d times, want at most 10", moves)
 		}
 		a.start()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("a")
 	})
 }
@@ -193,7 +193,7 @@ func TestElection(t *testing.T) {
 		}
 		get, add := w.begin(wire.OpGet, "x"), w.begin(wire.OpAdd, "y")
 		for range 180 {
-			time.Sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 			w.wantUsed("a")
 		}
 		close(over)
@@ -243,12 +243,12 @@ func TestNoLeaderForLong(t *testing.T) {
 				for _, op := range allOps {
 					(<-w.begin(op, "x")).want(t, wire.Disconnected, 0)
 				}
-				time.Sleep(100 * time.Millisecond)
+				synctest.Sleep(100 * time.Millisecond)
 			}
 			close(over) // the pending health check now succeeds immediately
-			time.Sleep(200 * time.Millisecond)
+			synctest.Sleep(200 * time.Millisecond)
 			w.want(nil, wire.OpGet, "x")
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			w.wantUsed("a")
 		}
 	})
@@ -260,15 +260,15 @@ func TestServersThatComeAndGo(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
 		a.set(func(wire.Op, []byte) action { time.Sleep(2 * time.Second); return refuse })
-		time.Sleep(proxy.DefaultTimeout)
+		synctest.Sleep(proxy.DefaultTimeout)
 		for range 5 {
-			time.Sleep(proxy.DefaultTimeout)
+			synctest.Sleep(proxy.DefaultTimeout)
 			(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
 			a.stop()
 			a.start()
 		}
 		a.set(nil)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.want(wire.NotOK, wire.OpGet, "x")
 	})
 }
@@ -285,10 +285,10 @@ func TestMinority(t *testing.T) {
 		(<-add).want(t, nil, silentWithin)
 		w.wantUsed("b")
 		w.want(nil, wire.OpGet, "x")
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("b")
 		a.set(nil)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("a")
 	})
 }
@@ -297,12 +297,12 @@ func TestMinority(t *testing.T) {
 // though the server still accepts connections.
 func TestServerLeaves(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
-		time.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		w.wantUsed("a")
 		w.servers[0].sayFarewell()
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		w.wantUsed("b")
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("a")
 	})
 }
@@ -310,14 +310,14 @@ func TestServerLeaves(t *testing.T) {
 // TestServerRestarts checks that the proxy stops avoiding a server once its announced shutdown is over.
 func TestServerRestarts(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
-		time.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		for _, step := range []func(){w.servers[0].sayFarewell, w.servers[0].stop} {
 			step()
-			time.Sleep(500 * time.Millisecond)
+			synctest.Sleep(500 * time.Millisecond)
 			w.wantUsed("b")
 		}
 		w.servers[0].start()
-		time.Sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		w.wantUsed("a")
 	})
 }
@@ -330,7 +330,7 @@ func TestServerRefuses(t *testing.T) {
 		w.servers[0].set(func(wire.Op, []byte) action { return refuse })
 		(<-w.begin(wire.OpGet, "x")).want(t, nil, 0)
 		(<-w.begin(wire.OpAdd, "y")).want(t, wire.Disconnected, 0)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		w.wantUsed("b")
 		(<-w.begin(wire.OpAdd, "y")).want(t, nil, 0)
 
@@ -340,7 +340,7 @@ func TestServerRefuses(t *testing.T) {
 			(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
 		}
 		w.servers[0].set(nil)
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		(<-w.begin(wire.OpGet, "x")).want(t, nil, 0)
 	})
 }
@@ -376,7 +376,7 @@ func TestDeadConnection(t *testing.T) {
 		(<-get).want(t, nil, silentWithin)
 		(<-w.begin(wire.OpGet, "x")).want(t, nil, 0)
 		(<-add).want(t, nil, silentWithin)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if n := f.connCount(); n != 2 {
 			t.Errorf("unexpected number of connections: %d", n)
 		}
@@ -400,7 +400,7 @@ func TestMalformedResponses(t *testing.T) {
 				synctest.Wait()
 				w.wantUsed("b")
 				for range 20 {
-					time.Sleep(30 * time.Second)
+					synctest.Sleep(30 * time.Second)
 					w.want(nil, wire.OpHave, "x")
 				}
 				if n := w.servers[0].connCount(); n > 22 {
@@ -415,7 +415,7 @@ func TestMalformedResponses(t *testing.T) {
 func TestForeignServer(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.servers[0].set(func(wire.Op, []byte) action { return garbage })
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("b")
 		(<-w.begin(wire.OpHave, "x")).want(t, wire.NotOK, 0)
 	})

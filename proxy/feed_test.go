@@ -51,8 +51,7 @@ func startReplicas(t *testing.T, timeout time.Duration) (*proxy.Proxy, []*replic
 	p, err := proxy.New(cfg)
 	testutil.OK(t, err)
 	t.Cleanup(func() { p.Close() })
-	time.Sleep(timeout) // let the proxy settle on its first server
-	synctest.Wait()     // let the health checks that are due at this instant finish
+	synctest.Sleep(timeout) // let the proxy settle on its first server
 	return p, replicas
 }
 
@@ -88,7 +87,7 @@ func TestNoGapDuringBriefOutage(t *testing.T) {
 		replicas[1].forgetful.Store(true)
 		replicas[2].unready.Store(true)
 		for _, want := range []error{wire.Disconnected, store.ErrMissed} {
-			time.Sleep(proxy.DefaultTimeout * 5 / 6) // The proxy notices the outage within a third of the timeout.
+			synctest.Sleep(proxy.DefaultTimeout * 5 / 6) // The proxy notices the outage within a third of the timeout.
 			if _, _, err := p.Events(t.Context(), start, nil); err != want {
 				t.Errorf("got %v, want %v", err, want)
 			}
@@ -105,7 +104,7 @@ func TestNoGapAtEndOfOutage(t *testing.T) {
 		for _, r := range replicas {
 			r.unready.Store(true)
 		}
-		time.Sleep(5 * proxy.DefaultTimeout)
+		synctest.Sleep(5 * proxy.DefaultTimeout)
 		replicas[0].forgetful.Store(true)
 		replicas[0].unready.Store(false)
 		testutil.Eventually(t, "the proxy is ready", func() bool { return p.Ready() == nil })

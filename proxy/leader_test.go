@@ -49,7 +49,7 @@ func TestFollowsLeader(t *testing.T) {
 				elect(w.servers[next], w.servers...)
 				for range 1500 * time.Millisecond / pause {
 					w.want(wire.NotOK, wire.OpHave, "id")
-					time.Sleep(pause)
+					synctest.Sleep(pause)
 				}
 				w.wantUsed(w.servers[next].name)
 			}
@@ -79,7 +79,7 @@ func TestPreferenceOrderWithoutLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withLeader(t, 3, c.cfg, c.prepare, func(t *testing.T, w *testEnv) {
-				time.Sleep(time.Minute)
+				synctest.Sleep(time.Minute)
 				w.wantUsed("a")
 			})
 		})
@@ -99,11 +99,11 @@ func TestLeaderIsGone(t *testing.T) {
 				}
 				end(w.servers[2])
 				write := w.begin(wire.OpAdd, "id")
-				time.Sleep(election)
+				synctest.Sleep(election)
 				lastLeads(w.servers[:2])
 				close(elected)
 				(<-write).want(t, nil, election)
-				time.Sleep(2 * time.Second)
+				synctest.Sleep(2 * time.Second)
 				w.wantUsed("b")
 			})
 		})
@@ -114,7 +114,7 @@ func TestLeaderIsGone(t *testing.T) {
 func TestLeaderRemovedFromServers(t *testing.T) {
 	withLeader(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *testEnv) {
 		testutil.OK(t, w.SetServers([]proxy.Server{w.servers[0].server(), w.servers[1].server()}))
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		w.wantUsed("a")
 		if n := w.servers[2].open.Load(); n > 0 {
 			t.Errorf("%d open connections to the removed leader, want 0", n)

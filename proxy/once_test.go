@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/protocol/codec"
@@ -45,7 +46,7 @@ func TestClientSessionExpires(t *testing.T) {
 		w.dedup.forget()
 		(<-w.begin(wire.OpAdd, "y")).want(t, nil, 0)
 		w.want(wire.MatchingSession, wire.OpAdd, "y")
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		w.closeAfterWrites(w.servers[0])
 		(<-w.begin(wire.OpAdd, "z")).want(t, nil, 0)
 	})
@@ -81,7 +82,7 @@ func TestOtherServerIsOfFirstRelease(t *testing.T) {
 		w.wantUsed("b")
 		w.want(nil, wire.OpAdd, "y")
 		a.set(nil)
-		time.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		w.wantUsed("a")
 		w.closeAfterWrites(b)
 		(<-w.begin(wire.OpAdd, "z")).want(t, nil, proxy.DefaultTimeout)
@@ -172,7 +173,7 @@ func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 			return serve
 		})
 		write := w.begin(wire.OpAdd, "x")
-		time.Sleep(proxy.DefaultTimeout * 2 / 3)
+		synctest.Sleep(proxy.DefaultTimeout * 2 / 3)
 		w.wantUsed("b")
 		close(resume)
 		(<-write).want(t, nil, proxy.DefaultTimeout)
@@ -190,7 +191,7 @@ func TestConnectionLostBeforeServerReportsOperations(t *testing.T) {
 		a.mu.Unlock()
 		a.stop()
 		a.start()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.Close()
 		if n := strings.Count(w.log.String(), `msg="using server"`); n != 1 {
 			t.Errorf("the server became active %d times, want 1", n)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/routing/clusterid"
@@ -49,14 +50,14 @@ func TestLeavesPathThatPassesOnlySmallRequests(t *testing.T) {
 			return &narrowConn{Conn: c}, err
 		}}
 		w.open(proxy.Config{Servers: []proxy.Server{narrow}})
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		w.wantUsed("narrow")
 		for i := range byte(20) {
 			// These servers have no request IDs, so the writes on the two stalled connections fail.
 			if err := w.Add(w.t.Context(), []byte{i}, make([]byte, 2000), time.Hour); i >= 2 {
 				testutil.OK(w.t, err)
 			}
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 	})
 }

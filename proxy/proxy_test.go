@@ -93,11 +93,11 @@ func TestLostRequest(t *testing.T) {
 		if err := w.Have(ctx, []byte("lost")); err != wire.Disconnected {
 			t.Errorf("unexpected error: %v", err)
 		}
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if n := w.Status().Servers[0].InFlight; n != 0 {
 			t.Errorf("%d requests are still in flight, want 0", n)
 		}
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.want(wire.NotOK, wire.OpHave, "x")
 		if n := w.servers[0].connCount(); n != 1 {
 			t.Errorf("the server accepted %d connections, want 1", n)
@@ -118,7 +118,7 @@ func TestNoServer(t *testing.T) {
 			(<-w.begin(allOps[i%4], "x")).want(t, wire.Disconnected, 0)
 		}
 		began := time.Now()
-		time.Sleep(10 * time.Minute)
+		synctest.Sleep(10 * time.Minute)
 		w.servers[0].mu.Lock()
 		dials := slices.Clone(w.servers[0].dials)
 		w.servers[0].mu.Unlock()
@@ -134,7 +134,7 @@ func TestNoServer(t *testing.T) {
 			t.Errorf("%d attempts to connect in %d s", len(dials), n)
 		}
 		w.servers[1].start()
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		w.want(wire.NotOK, wire.OpHave, "x")
 		w.wantUsed("b")
 	})
@@ -155,7 +155,7 @@ func TestSettle(t *testing.T) {
 		}
 		(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
 		w.servers[0].thaw()
-		time.Sleep(proxy.DefaultRetry)
+		synctest.Sleep(proxy.DefaultRetry)
 		w.want(wire.NotOK, wire.OpGet, "x")
 	})
 }

@@ -16,18 +16,18 @@ func TestReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, 1)
 		w.open(proxy.Config{})
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.servers[0].stop()
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if err := w.Ready(); err != nil {
 			t.Errorf("Ready during a short outage = %v, want nil", err)
 		}
-		time.Sleep(proxy.DefaultTimeout)
+		synctest.Sleep(proxy.DefaultTimeout)
 		if err := w.Ready(); !errors.Is(err, store.ErrDown) {
 			t.Errorf("Ready after a long outage = %v, want ErrDown", err)
 		}
 		w.servers[0].start()
-		time.Sleep(proxy.DefaultRetry)
+		synctest.Sleep(proxy.DefaultRetry)
 		if err := w.Ready(); err != nil {
 			t.Errorf("Ready after recovery = %v, want nil", err)
 		}

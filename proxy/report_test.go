@@ -18,7 +18,7 @@ import (
 func (w *testEnv) openReporting() (wantLast func(bool)) {
 	w.open(proxy.Config{})
 	symptom.SetReport(w.Proxy, nil, symptom.Validity{})
-	time.Sleep(time.Minute)
+	synctest.Sleep(time.Minute)
 	return func(want bool) {
 		w.t.Helper()
 		synctest.Wait()
@@ -41,14 +41,14 @@ func TestLastServerIsReported(t *testing.T) {
 			lose(w.servers[2])
 			wantLast(true)
 			w.servers[1].start()
-			time.Sleep(proxy.DefaultRetry)
+			synctest.Sleep(proxy.DefaultRetry)
 			wantLast(false)
 		})
 	}
 	withClusters(t, "a rolling restart", three, func(w *testEnv) {
 		wantLast := w.openReporting()
 		w.servers[1].stop()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.servers[1].start()
 		w.servers[2].stop()
 		wantLast(false)
@@ -64,7 +64,7 @@ func TestLastServerIsReported(t *testing.T) {
 		w.servers[2].stop()
 		w.servers[2].set(func(wire.Op, []byte) action { return refuse })
 		w.servers[2].start()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if got := w.Status().Servers[2].State; got != proxy.Waiting {
 			w.t.Fatalf("the node is %v, want %v", got, proxy.Waiting)
 		}
@@ -76,7 +76,7 @@ func TestLastServerIsReported(t *testing.T) {
 		w.servers[2].stop()
 		wantLast(true)
 		testutil.OK(w.t, w.SetServers([]proxy.Server{w.servers[1].server(), w.servers[2].server()}))
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		wantLast(true)
 	})
 	withClusters(t, "one address", three[:1], func(w *testEnv) {

@@ -45,7 +45,7 @@ func TestRecordsWaitForARestart(t *testing.T) {
 			(<-w.begin(wire.OpGet, "TLS session")).want(w.t, wire.Disconnected, 0)
 
 			const downtime = 1700 * time.Millisecond
-			time.Sleep(downtime)
+			synctest.Sleep(downtime)
 			w.forAll(func(f *fakeServer) {
 				f.set(func(wire.Op, []byte) action { return reject(wire.NotOK) })
 				f.start()
@@ -67,7 +67,7 @@ func TestWaitForARestartIsBounded(t *testing.T) {
 		// A node that crashes again before it is ready does not renew the wait.
 		w.servers[0].set(func(wire.Op, []byte) action { return refuse })
 		w.servers[0].start()
-		time.Sleep(proxy.DefaultRetry)
+		synctest.Sleep(proxy.DefaultRetry)
 		w.forAll((*fakeServer).stop)
 		(<-w.beginLoad()).want(w.t, wire.Disconnected, 0)
 	})

@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/proxy"
@@ -50,7 +51,7 @@ func testChoice(t *testing.T, w *testEnv, happen func(c *fakeServer)) {
 	})
 	get := w.begin(wire.OpGet, "x")
 	<-asked
-	time.Sleep(10 * time.Millisecond)
+	synctest.Sleep(10 * time.Millisecond)
 	w.wantUsed("a")
 	happen(c)
 	(<-get).want(t, nil, proxy.DefaultTimeout/4)

@@ -50,14 +50,14 @@ func TestSetServers(t *testing.T) {
 		d := newFake(t, "d", w.store)
 		d.stop()
 		testutil.OK(t, w.SetServers([]proxy.Server{d.server()}))
-		time.Sleep(time.Second / 2)
+		synctest.Sleep(time.Second / 2)
 		w.want(nil, wire.OpGet, "x")
 		w.wantUsed("a")
 		if w.names() != "d a" {
 			t.Errorf("servers = %s, want the active server kept until another is ready", w.names())
 		}
 		d.start()
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		w.wantUsed("d")
 		close(slow)
 		(<-write).want(t, nil, proxy.DefaultTimeout)
@@ -65,7 +65,7 @@ func TestSetServers(t *testing.T) {
 		if w.names() != "d" {
 			t.Errorf("unexpected server list: %s", w.names())
 		}
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		for _, f := range []*fakeServer{a, b, c} {
 			if f.connCount() != 1 || f.open.Load() != 0 {
 				t.Errorf("server %s: %d connections, %d open; want 1, 0", f.name, f.connCount(), f.open.Load())
@@ -94,7 +94,7 @@ func TestSetServersUnderLoad(t *testing.T) {
 			if err := w.SetServers([]proxy.Server{w.servers[n%3].server()}); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(time.Duration(n%7) * 50 * time.Millisecond)
+			synctest.Sleep(time.Duration(n%7) * 50 * time.Millisecond)
 		}
 		wg.Wait()
 	})
@@ -147,13 +147,13 @@ func TestFollow(t *testing.T) {
 		if !w.Settle(t.Context()) {
 			t.Fatal("the proxy did not connect to any server")
 		}
-		time.Sleep(time.Second) // let the proxy settle: at first it may use whichever server connects first
+		synctest.Sleep(time.Second) // let the proxy settle: at first it may use whichever server connects first
 		w.wantUsed("0")
 		w.want(nil, wire.OpAdd, "x")
 
 		// Add an IP address to the host name while all servers are healthy.
 		b.Set("farm", "10.0.0.2", "10.0.0.1", "10.0.0.3", "10.0.0.0")
-		time.Sleep(31 * time.Second)
+		synctest.Sleep(31 * time.Second)
 		if w.names() != "0 1 2 3" {
 			t.Errorf("unexpected server list: %s", w.names())
 		}
@@ -162,7 +162,7 @@ func TestFollow(t *testing.T) {
 		b.Set("farm", "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
 		farm[0].stop()
 		w.want(nil, wire.OpGet, "x")
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if w.names() != "1 2 3 4" {
 			t.Errorf("unexpected server list: %s", w.names())
 		}
@@ -171,10 +171,10 @@ func TestFollow(t *testing.T) {
 		for _, f := range farm[1:5] {
 			f.stop()
 		}
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		w.want(wire.Disconnected, wire.OpGet, "x")
 		b.Set("farm", "10.0.0.7", "10.0.0.5", "10.0.0.6")
-		time.Sleep(proxy.DefaultRetry + time.Second)
+		synctest.Sleep(proxy.DefaultRetry + time.Second)
 		w.want(nil, wire.OpGet, "x")
 		if w.names() != "7 5 6" {
 			t.Errorf("unexpected server list: %s", w.names())
@@ -188,6 +188,7 @@ func TestFollow(t *testing.T) {
 // TestDialWithoutDNS checks that a server is dialed at its last known address while DNS fails, and that its certificate
 // must still match the host name.
 func TestDialWithoutDNS(t *testing.T) {
+	testutil.Large(t)
 	dns := new(testutil.Resolver)
 	system := servernames.System
 	servernames.System = hostcache.New(dns, nil)

@@ -34,7 +34,7 @@ func TestLeavesASilentNodeEarly(t *testing.T) {
 		a, b, c := w.servers[0], w.servers[1], w.servers[2]
 		lastLeads(w.servers)
 		w.open(proxy.Config{})
-		time.Sleep(800 * time.Millisecond) // The next hint arrives before the proxy notices the silence.
+		synctest.Sleep(800 * time.Millisecond) // The next hint arrives before the proxy notices the silence.
 		w.wantUsed("c")
 		c.freeze()
 		elect(b, a, b)
@@ -46,7 +46,7 @@ func TestStaysWithASilentServer(t *testing.T) {
 	wantNoFailover := func(w *testEnv) {
 		const stall = 950 * time.Millisecond
 		request := w.begin(wire.OpAdd, "new")
-		time.Sleep(stall)
+		synctest.Sleep(stall)
 		w.wantUsed("a")
 		w.forAll((*fakeServer).thaw)
 		(<-request).want(w.t, nil, stall)

@@ -66,7 +66,7 @@ func TestRecordsStayWithTheFirstStandaloneNode(t *testing.T) {
 				w.wantRecordsAt("")
 				w.wantRequestsAt("b", time.Second)
 				w.servers[0].start()
-				time.Sleep(proxy.DefaultRetry)
+				synctest.Sleep(proxy.DefaultRetry)
 				w.wantRecordsAt("a")
 			}
 			if n := strings.Count(w.log.String(), "unrelated"); n != 1 {

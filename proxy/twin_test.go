@@ -29,7 +29,7 @@ func TestTwinStaysWithItsParentsCluster(t *testing.T) {
 	withOurCluster(t, "the other cluster has become the majority", func(w *testEnv, _, b, c *fakeServer) {
 		b.restartIn(theirs)
 		c.restartIn(theirs)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.twin().wantRequestsAt("a", time.Minute)
 	})
 	withOurCluster(t, "the parent follows a recovered cluster", func(w *testEnv, a, b, c *fakeServer) {
@@ -38,18 +38,18 @@ func TestTwinStaysWithItsParentsCluster(t *testing.T) {
 		b.stop()
 		c.restartIn(recovered)
 		twin.wantRequestsAt("", 2*time.Second)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantRequestsAt("c", time.Second)
 		twin.wantRequestsAt("c", time.Second)
 	})
 	withClusters(t, "a standalone node gets members", []clusterid.Info{standalone(ours.ID)}, func(w *testEnv) {
 		w.open(proxy.Config{})
-		time.Sleep(700 * time.Millisecond) // The two proxies ask for the cluster at different times.
+		synctest.Sleep(700 * time.Millisecond) // The two proxies ask for the cluster at different times.
 		twin := w.twin()
-		time.Sleep(3500 * time.Millisecond)
+		synctest.Sleep(3500 * time.Millisecond)
 		w.servers[0].report(ours)
 		for range 100 {
-			time.Sleep(20 * time.Millisecond)
+			synctest.Sleep(20 * time.Millisecond)
 			twin.wantUsed("a")
 		}
 	})
@@ -59,7 +59,7 @@ func TestTwinHasItsParentsServers(t *testing.T) {
 	withOurCluster(t, "new list", func(w *testEnv, a, b, _ *fakeServer) {
 		twin := w.twin()
 		testutil.OK(t, w.SetServers([]proxy.Server{b.server()}))
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		twin.wantRequestsAt("b", time.Second)
 		if a.open.Load() != 0 || b.open.Load() != 2 {
 			t.Errorf("the servers have %d and %d connections, want 0 and 2", a.open.Load(), b.open.Load())
@@ -96,12 +96,12 @@ func TestStatusCoversTheTwin(t *testing.T) {
 		w.Proxy, err = proxy.New(proxy.Config{Servers: []proxy.Server{{Name: "a", Dial: dial}, b.server()}})
 		testutil.OK(t, err)
 		defer w.Close()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		w.wantUsed("a")
 
 		isFull.Store(true)
 		twin := w.twin()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if got := w.Status().Servers[0]; got.State != proxy.Down || got.Error != "no room" {
 			t.Errorf("the server that the twin cannot reach has the status %+v", got)
 		}
@@ -109,7 +109,7 @@ func TestStatusCoversTheTwin(t *testing.T) {
 
 		b.stop()
 		twin.want(wire.Disconnected, wire.OpHave, "id")
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if got := w.Status().Refused; got != 1 {
 			t.Errorf("the proxy counts %d refused requests, want the twin's", got)
 		}

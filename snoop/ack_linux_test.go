@@ -12,6 +12,7 @@ import (
 )
 
 func TestHandshakeIsAcknowledged(t *testing.T) {
+	testutil.Large(t)
 	server := cache(t, "tcp")
 	engine, err := snoop.New(snoop.Config{Output: io.Discard, Dial: func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, server.Network(), server.String())

@@ -98,9 +98,7 @@ func start(t testing.TB, network string, server net.Addr, cfg snoop.Config) *sno
 	if cfg.Output == nil {
 		cfg.Output = s.out
 	}
-	cfg.Dial = func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, server.Network(), server.String())
-	}
+	cfg.Dial = testutil.Address(t, address(server)).Dial
 	engine, err := snoop.New(cfg)
 	testutil.OK(t, err)
 	l := testutil.Listen(t, network)
@@ -123,11 +121,7 @@ func start(t testing.TB, network string, server net.Addr, cfg snoop.Config) *sno
 
 func (s *snooper) dial() net.Conn {
 	s.t.Helper()
-	c, err := net.Dial(s.addr.Network(), s.addr.String())
-	testutil.OK(s.t, err)
-	s.t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(testutil.Timeout))
-	return c
+	return testutil.Dial(s.t, s.addr.Network(), s.addr.String())
 }
 
 // wait blocks until the output has at least n events of the given kind, and returns all events.

@@ -28,34 +28,34 @@ func (l *onceListener) Accept() (net.Conn, error) {
 }
 
 func TestEndsWithItsListeners(t *testing.T) {
-	for _, test := range []struct {
-		name string
-		l    func(net.Listener) net.Listener
-		err  error
-	}{
-		{"no more", func(l net.Listener) net.Listener { return &onceListener{Listener: l} }, nil},
-		{"broken", func(l net.Listener) net.Listener { l.Close(); return l }, net.ErrClosed},
-	} {
-		at := cache(t, "tcp")
-		engine, err := snoop.New(snoop.Config{Output: io.Discard, Dial: func(ctx context.Context) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", at.String())
-		}})
-		testutil.OK(t, err)
-		l := testutil.Listen(t, "tcp")
-		ended := make(chan error, 1)
-		wrapped := test.l(l)
-		go func() { ended <- engine.Run(context.Background(), wrapped) }()
-		if test.err == nil {
-			c := dialClient(t, l.Addr())
-			if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
-				t.Error(err)
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, test := range []struct {
+			name string
+			l    func(net.Listener) net.Listener
+			err  error
+		}{
+			{"no more", func(l net.Listener) net.Listener { return &onceListener{Listener: l} }, nil},
+			{"broken", func(l net.Listener) net.Listener { l.Close(); return l }, net.ErrClosed},
+		} {
+			at := cache(t, "tcp")
+			engine, err := snoop.New(snoop.Config{Output: io.Discard, Dial: testutil.Address(t, address(at)).Dial})
+			testutil.OK(t, err)
+			l := testutil.Listen(t, "tcp")
+			ended := make(chan error, 1)
+			wrapped := test.l(l)
+			go func() { ended <- engine.Run(context.Background(), wrapped) }()
+			if test.err == nil {
+				c := dialClient(t, l.Addr())
+				if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
+					t.Error(err)
+				}
+				c.Close()
 			}
-			c.Close()
+			if err := <-ended; !errors.Is(err, test.err) {
+				t.Errorf("%s: got %v", test.name, err)
+			}
 		}
-		if err := <-ended; !errors.Is(err, test.err) {
-			t.Errorf("%s: got %v", test.name, err)
-		}
-	}
+	})
 }
 
 func TestConfigMistakes(t *testing.T) {

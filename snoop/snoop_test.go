@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/protocol/framing"
-	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/snoop"
 	"github.com/distcache/distcache/wire"
@@ -24,6 +24,15 @@ import (
 )
 
 var networks = []string{"unix", "tcp"}
+
+// eachNetwork runs test for each element of networks, in a bubble and on real sockets.
+func eachNetwork(t *testing.T, test func(t *testing.T, network string)) {
+	for _, network := range networks {
+		t.Run(network, func(t *testing.T) {
+			fronttest.AlsoOnSockets(t, func(t *testing.T) { test(t, network) })
+		})
+	}
+}
 
 func address(a net.Addr) string {
 	if a.Network() == "unix" {
@@ -41,63 +50,61 @@ func dialClient(t testing.TB, a net.Addr) *client.Client {
 }
 
 func TestCacheBehindAndClientBefore(t *testing.T) {
-	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
-			s := start(t, network, cache(t, network), snoop.Config{})
-			c := dialClient(t, s.addr)
-			ctx := t.Context()
-			id, data := []byte("0123456789abcdef"), bytes.Repeat([]byte("x"), 20000)
-			if err := c.Add(ctx, id, data, time.Minute); err != nil {
-				t.Error(err)
+	eachNetwork(t, func(t *testing.T, network string) {
+		s := start(t, network, cache(t, network), snoop.Config{})
+		c := dialClient(t, s.addr)
+		ctx := t.Context()
+		id, data := []byte("0123456789abcdef"), bytes.Repeat([]byte("x"), 20000)
+		if err := c.Add(ctx, id, data, time.Minute); err != nil {
+			t.Error(err)
+		}
+		if err := c.Add(ctx, id, data, time.Minute); err != wire.MatchingSession {
+			t.Error(err)
+		}
+		if got, err := c.Get(ctx, id); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+		if err := c.Remove(ctx, id); err != nil {
+			t.Error(err)
+		}
+		if err := c.Have(ctx, id); err != wire.NotOK {
+			t.Error(err)
+		}
+		c.Close()
+		events := s.wait("close", 1)
+		want := []string{
+			"open", "request ADD", "answer ADD OK", "request ADD", "answer ADD MATCHING_SESSION",
+			"request GET", "answer GET OK", "request REMOVE", "answer REMOVE OK",
+			"request HAVE", "answer HAVE NOTOK", "close",
+		}
+		var got []string
+		for _, e := range events {
+			text := e.Event
+			if e.Op != "" {
+				text += " " + e.Op
 			}
-			if err := c.Add(ctx, id, data, time.Minute); err != wire.MatchingSession {
-				t.Error(err)
+			if e.Status != "" {
+				text += " " + e.Status
 			}
-			if got, err := c.Get(ctx, id); err != nil || !bytes.Equal(got, data) {
-				t.Errorf("%d bytes, %v", len(got), err)
+			if e.Op != "" && e.ID != "303132333435" || e.Conn != 1 ||
+				e.Event == "answer" && (!e.Asked || e.LatencyUS < 0) {
+				t.Errorf("unexpected output: %+v", e)
 			}
-			if err := c.Remove(ctx, id); err != nil {
-				t.Error(err)
-			}
-			if err := c.Have(ctx, id); err != wire.NotOK {
-				t.Error(err)
-			}
-			c.Close()
-			events := s.wait("close", 1)
-			want := []string{
-				"open", "request ADD", "answer ADD OK", "request ADD", "answer ADD MATCHING_SESSION",
-				"request GET", "answer GET OK", "request REMOVE", "answer REMOVE OK",
-				"request HAVE", "answer HAVE NOTOK", "close",
-			}
-			var got []string
-			for _, e := range events {
-				text := e.Event
-				if e.Op != "" {
-					text += " " + e.Op
-				}
-				if e.Status != "" {
-					text += " " + e.Status
-				}
-				if e.Op != "" && e.ID != "303132333435" || e.Conn != 1 ||
-					e.Event == "answer" && (!e.Asked || e.LatencyUS < 0) {
-					t.Errorf("unexpected output: %+v", e)
-				}
-				got = append(got, text)
-			}
-			if !slices.Equal(got, want) {
-				t.Errorf("got %q, want %q", got, want)
-			}
-			if last := events[len(events)-1]; last.Reason != "by the client" {
-				t.Errorf("close reason is %q, want by the client", last.Reason)
-			}
-		})
-	}
+			got = append(got, text)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		if last := events[len(events)-1]; last.Reason != "by the client" {
+			t.Errorf("close reason is %q, want by the client", last.Reason)
+		}
+	})
 }
 
 func TestHundredConnections(t *testing.T) {
 	const conns, rounds = 100, 3
 	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
+		testutil.RunBubble(t, network, func(t *testing.T) {
 			s := start(t, network, cache(t, "tcp"), snoop.Config{})
 			var all, ready sync.WaitGroup
 			ready.Add(conns)
@@ -152,59 +159,55 @@ func TestGarbage(t *testing.T) {
 		return b
 	}
 	request, answer := random(1), random(2)
-	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
-			s := start(t, network, serve(t, network, func(c net.Conn) {
-				if !bytes.Equal(readAll(t, c), request) {
-					t.Error("the server received altered bytes")
-				}
-				write(t, c, answer)
-			}), snoop.Config{})
-			c := s.dial()
-			write(t, c, request)
-			closeWrite(t, c)
-			if !bytes.Equal(readAll(t, c), answer) {
-				t.Error("the client received altered bytes")
+	eachNetwork(t, func(t *testing.T, network string) {
+		s := start(t, network, serve(t, network, func(c net.Conn) {
+			if !bytes.Equal(readAll(t, c), request) {
+				t.Error("the server received altered bytes")
 			}
-			events := s.wait("close", 1)
-			for _, e := range only(events, "malformed") {
-				if e.Offset != 0 || e.Rule != framing.ErrVersion.Error() {
-					t.Errorf("unexpected output: %+v", e)
-				}
+			write(t, c, answer)
+		}), snoop.Config{})
+		c := s.dial()
+		write(t, c, request)
+		closeWrite(t, c)
+		if !bytes.Equal(readAll(t, c), answer) {
+			t.Error("the client received altered bytes")
+		}
+		events := s.wait("close", 1)
+		for _, e := range only(events, "malformed") {
+			if e.Offset != 0 || e.Rule != framing.ErrVersion.Error() {
+				t.Errorf("unexpected output: %+v", e)
 			}
-			end := only(events, "close")[0]
-			if len(only(events, "malformed")) != 2 || end.Undecoded != 2*size || end.ToServer != size ||
-				end.ToClient != size || end.Reason != "by the client" {
-				t.Errorf("%+v", events)
-			}
-		})
-	}
+		}
+		end := only(events, "close")[0]
+		if len(only(events, "malformed")) != 2 || end.Undecoded != 2*size || end.ToServer != size ||
+			end.ToClient != size || end.Reason != "by the client" {
+			t.Errorf("%+v", events)
+		}
+	})
 }
 
 // TestServerEndsFirst checks that the client's bytes still reach the server after the server has half-closed the
 // connection.
 func TestServerEndsFirst(t *testing.T) {
-	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
-			got := make(chan []byte, 1)
-			s := start(t, network, serve(t, network, func(c net.Conn) {
-				closeWrite(t, c)
-				got <- readAll(t, c)
-			}), snoop.Config{})
-			c := s.dial()
-			if b := readAll(t, c); len(b) != 0 {
-				t.Errorf("got %q", b)
-			}
-			write(t, c, []byte("still there"))
-			c.Close()
-			if b := <-got; string(b) != "still there" {
-				t.Errorf("the server got %q", b)
-			}
-			if e := only(s.wait("close", 1), "close")[0]; e.Reason != "by the server" {
-				t.Errorf("unexpected output: %+v", e)
-			}
-		})
-	}
+	eachNetwork(t, func(t *testing.T, network string) {
+		got := make(chan []byte, 1)
+		s := start(t, network, serve(t, network, func(c net.Conn) {
+			closeWrite(t, c)
+			got <- readAll(t, c)
+		}), snoop.Config{})
+		c := s.dial()
+		if b := readAll(t, c); len(b) != 0 {
+			t.Errorf("got %q", b)
+		}
+		write(t, c, []byte("still there"))
+		c.Close()
+		if b := <-got; string(b) != "still there" {
+			t.Errorf("the server got %q", b)
+		}
+		if e := only(s.wait("close", 1), "close")[0]; e.Reason != "by the server" {
+			t.Errorf("unexpected output: %+v", e)
+		}
+	})
 }
 
 // mute is a client connection whose TLS handshake never completes.
@@ -218,22 +221,24 @@ func (mute) HandshakeContext(ctx context.Context) error {
 // TestNoHandshake checks that a client that never completes its TLS handshake times out, and that the server is not
 // dialed for it.
 func TestNoHandshake(t *testing.T) {
-	out := new(lines)
-	s, err := snoop.New(snoop.Config{Format: snoop.JSON, Output: out, DialTimeout: time.Millisecond,
-		Dial: func(context.Context) (net.Conn, error) {
-			t.Error("the server was dialed before the client's handshake completed")
-			return nil, io.EOF
-		}})
-	testutil.OK(t, err)
-	ours, theirs := net.Pipe()
-	testutil.OK(t, s.Run(t.Context(), &single{mute{theirs}}))
-	if b := readAll(t, ours); len(b) != 0 {
-		t.Errorf("got %q", b)
-	}
-	e := out.events(t)
-	if last := e[len(e)-1]; last.Event != "close" || !strings.HasPrefix(last.Reason, "as the client's handshake") {
-		t.Errorf("unexpected output: %+v", e) // a "failed" event should appear only if the server is unreachable
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		out := new(lines)
+		s, err := snoop.New(snoop.Config{Format: snoop.JSON, Output: out, DialTimeout: time.Millisecond,
+			Dial: func(context.Context) (net.Conn, error) {
+				t.Error("the server was dialed before the client's handshake completed")
+				return nil, io.EOF
+			}})
+		testutil.OK(t, err)
+		ours, theirs := net.Pipe()
+		testutil.OK(t, s.Run(t.Context(), &single{mute{theirs}}))
+		if b := readAll(t, ours); len(b) != 0 {
+			t.Errorf("got %q", b)
+		}
+		e := out.events(t)
+		if last := e[len(e)-1]; last.Event != "close" || !strings.HasPrefix(last.Reason, "as the client's handshake") {
+			t.Errorf("unexpected output: %+v", e) // a "failed" event should appear only if the server is unreachable
+		}
+	})
 }
 
 // single is a listener that returns one connection and then io.EOF.
@@ -251,45 +256,44 @@ func (l *single) Close() error   { return nil }
 func (l *single) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
 
 func TestNoServer(t *testing.T) {
-	free, err := procs.FreeAddresses(1)
-	testutil.OK(t, err)
-	nobody, err := net.ResolveTCPAddr("tcp", free[0])
-	testutil.OK(t, err)
-	s := start(t, "tcp", nobody, snoop.Config{})
-	if b := readAll(t, s.dial()); len(b) != 0 {
-		t.Errorf("got %q", b)
-	}
-	e := only(s.wait("failed", 1), "failed")[0]
-	if e.Reason != "cannot connect to the server: connect: connection refused" {
-		t.Errorf("unexpected output: %+v", e)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		closed := testutil.Listen(t, "tcp")
+		closed.Close()
+		s := start(t, "tcp", closed.Addr(), snoop.Config{})
+		if b := readAll(t, s.dial()); len(b) != 0 {
+			t.Errorf("got %q", b)
+		}
+		e := only(s.wait("failed", 1), "failed")[0]
+		if e.Reason != "cannot connect to the server: connect: connection refused" {
+			t.Errorf("unexpected output: %+v", e)
+		}
+	})
 }
 
 // TestServerGone checks that a request counts as unanswered if the server closes the connection while the request is in
 // flight.
 func TestServerGone(t *testing.T) {
 	ask := wire.AppendMessage(nil, &wire.Message{UID: 9, Op: wire.OpGet, Payload: []byte("id")})
-	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
-			s := start(t, network, serve(t, network, func(c net.Conn) {
-				if _, err := io.ReadFull(c, make([]byte, len(ask))); err != nil {
-					t.Error(err)
-				}
-			}), snoop.Config{})
-			c := s.dial()
-			write(t, c, ask)
-			if b := readAll(t, c); len(b) != 0 {
-				t.Errorf("got %q", b)
+	eachNetwork(t, func(t *testing.T, network string) {
+		s := start(t, network, serve(t, network, func(c net.Conn) {
+			if _, err := io.ReadFull(c, make([]byte, len(ask))); err != nil {
+				t.Error(err)
 			}
-			c.Close()
-			if e := only(s.wait("close", 1), "close")[0]; e.Unanswered != 1 || e.Reason != "by the server" {
-				t.Errorf("unexpected output: %+v", e)
-			}
-		})
-	}
+		}), snoop.Config{})
+		c := s.dial()
+		write(t, c, ask)
+		if b := readAll(t, c); len(b) != 0 {
+			t.Errorf("got %q", b)
+		}
+		c.Close()
+		if e := only(s.wait("close", 1), "close")[0]; e.Unanswered != 1 || e.Reason != "by the server" {
+			t.Errorf("unexpected output: %+v", e)
+		}
+	})
 }
 
 func TestResetIsPassedOn(t *testing.T) {
+	testutil.Large(t)
 	failed := make(chan error, 1)
 	s := start(t, "tcp", serve(t, "tcp", func(c net.Conn) {
 		_, err := io.Copy(io.Discard, c)
@@ -310,109 +314,113 @@ func TestResetIsPassedOn(t *testing.T) {
 
 // TestClientStopsReading checks that a server that keeps sending gets a write error after the client disconnects.
 func TestClientStopsReading(t *testing.T) {
-	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
-			ended := make(chan error, 1)
-			s := start(t, network, serve(t, network, func(c net.Conn) {
-				m := wire.Message{Response: true, Op: wire.OpGet, Payload: make([]byte, wire.MaxPayload)}
-				b := wire.AppendMessage(nil, &m)
-				for {
-					if _, err := c.Write(b); err != nil {
-						ended <- err
-						return
-					}
+	eachNetwork(t, func(t *testing.T, network string) {
+		ended := make(chan error, 1)
+		s := start(t, network, serve(t, network, func(c net.Conn) {
+			m := wire.Message{Response: true, Op: wire.OpGet, Payload: make([]byte, wire.MaxPayload)}
+			b := wire.AppendMessage(nil, &m)
+			for {
+				if _, err := c.Write(b); err != nil {
+					ended <- err
+					return
 				}
-			}), snoop.Config{})
-			c := s.dial()
-			if _, err := io.ReadFull(c, make([]byte, 1<<20)); err != nil {
-				t.Error(err)
 			}
-			c.Close()
-			if err := <-ended; errors.Is(err, context.DeadlineExceeded) {
-				t.Error("the server's write timed out, want a disconnect error")
-			}
-			// The client disconnected before it had read all responses. The server's responses were still complete, so
-			// none may be reported as malformed.
-			if bad := only(s.wait("close", 1), "malformed"); len(bad) > 0 {
-				t.Errorf("%+v", bad)
-			}
-		})
-	}
+		}), snoop.Config{})
+		c := s.dial()
+		if _, err := io.ReadFull(c, make([]byte, 1<<20)); err != nil {
+			t.Error(err)
+		}
+		c.Close()
+		if err := <-ended; errors.Is(err, context.DeadlineExceeded) {
+			t.Error("the server's write timed out, want a disconnect error")
+		}
+		// The client disconnected before it had read all responses. The server's responses were still complete, so
+		// none may be reported as malformed.
+		if bad := only(s.wait("close", 1), "malformed"); len(bad) > 0 {
+			t.Errorf("%+v", bad)
+		}
+	})
 }
 
 // TestSlowOutput checks that traffic keeps flowing while the output is blocked, and that every dropped line is counted.
 func TestSlowOutput(t *testing.T) {
-	const requests = 2000
-	r, w := io.Pipe()
-	s := start(t, "tcp", cache(t, "tcp"), snoop.Config{Output: w, MaxQueue: 10_000})
-	c := dialClient(t, s.addr)
-	for range requests {
-		if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
-			t.Fatal(err)
+	testutil.Bubble(t, func(t *testing.T) {
+		const requests = 2000
+		r, w := io.Pipe()
+		s := start(t, "tcp", cache(t, "tcp"), snoop.Config{Output: w, MaxQueue: 10_000})
+		c := dialClient(t, s.addr)
+		for range requests {
+			if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
+				t.Fatal(err)
+			}
 		}
-	}
-	c.Close()
-	read := make(chan struct{})
-	go func() {
-		io.Copy(s.out, r)
-		close(read)
-	}()
-	s.stop()
-	w.Close()
-	<-read
-	events := s.out.events(t)
-	var dropped uint64
-	for _, e := range only(events, "dropped") {
-		dropped += e.Lines
-	}
-	sum := events[len(events)-1]
-	got := 0
-	for _, kind := range []string{"request", "answer", "open", "close"} {
-		got += len(only(events, kind))
-	}
-	if dropped == 0 || uint64(got)+dropped != 2*requests+2 {
-		t.Errorf("got %d printed and %d dropped lines, want some dropped and none uncounted", got, dropped)
-	}
-	if sum.Event != "summary" || sum.LinesDropped != dropped || sum.Ops["HAVE"].Answers != requests {
-		t.Errorf("summary is %+v", sum)
-	}
+		c.Close()
+		read := make(chan struct{})
+		go func() {
+			io.Copy(s.out, r)
+			close(read)
+		}()
+		s.stop()
+		w.Close()
+		<-read
+		events := s.out.events(t)
+		var dropped uint64
+		for _, e := range only(events, "dropped") {
+			dropped += e.Lines
+		}
+		sum := events[len(events)-1]
+		got := 0
+		for _, kind := range []string{"request", "answer", "open", "close"} {
+			got += len(only(events, kind))
+		}
+		if dropped == 0 || uint64(got)+dropped != 2*requests+2 {
+			t.Errorf("got %d printed and %d dropped lines, want some dropped and none uncounted", got, dropped)
+		}
+		if sum.Event != "summary" || sum.LinesDropped != dropped || sum.Ops["HAVE"].Answers != requests {
+			t.Errorf("summary is %+v", sum)
+		}
+	})
 }
 
 func TestTooMany(t *testing.T) {
-	s := start(t, "tcp", cache(t, "tcp"), snoop.Config{MaxConns: 1})
-	c := dialClient(t, s.addr)
-	if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
-		t.Error(err)
-	}
-	if b := readAll(t, s.dial()); len(b) != 0 {
-		t.Errorf("got %q", b)
-	}
-	if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
-		t.Error(err)
-	}
-	s.stop()
-	events := s.out.events(t)
-	if sum := only(events, "summary"); len(sum) != 1 || sum[0].Refused != 1 || sum[0].Connections != 1 {
-		t.Errorf("%+v", sum)
-	}
-	if e := only(events, "close"); len(e) != 1 || e[0].Reason != "as snooping ended" {
-		t.Errorf("unexpected output: %+v", e)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		s := start(t, "tcp", cache(t, "tcp"), snoop.Config{MaxConns: 1})
+		c := dialClient(t, s.addr)
+		if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
+			t.Error(err)
+		}
+		if b := readAll(t, s.dial()); len(b) != 0 {
+			t.Errorf("got %q", b)
+		}
+		if err := c.Have(t.Context(), []byte("id")); err != wire.NotOK {
+			t.Error(err)
+		}
+		s.stop()
+		events := s.out.events(t)
+		if sum := only(events, "summary"); len(sum) != 1 || sum[0].Refused != 1 || sum[0].Connections != 1 {
+			t.Errorf("%+v", sum)
+		}
+		if e := only(events, "close"); len(e) != 1 || e[0].Reason != "as snooping ended" {
+			t.Errorf("unexpected output: %+v", e)
+		}
+	})
 }
 
 func TestIntervals(t *testing.T) {
-	s := start(t, "tcp", cache(t, "tcp"), snoop.Config{Interval: time.Millisecond, Quiet: true})
-	if err := dialClient(t, s.addr).Have(t.Context(), []byte("id")); err != wire.NotOK {
-		t.Error(err)
-	}
-	s.wait("summary", 3)
-	s.stop()
-	var asked uint64
-	events := s.out.events(t)
-	for _, e := range events[:len(events)-1] {
-		asked += e.Ops["HAVE"].Requests
-	}
-	if last := events[len(events)-1]; asked > 1 || last.Ops["HAVE"].Requests != 1 {
-		t.Errorf("interval summaries count %d requests, final summary is %+v; want 1 request", asked, last)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		s := start(t, "tcp", cache(t, "tcp"), snoop.Config{Interval: time.Millisecond, Quiet: true})
+		if err := dialClient(t, s.addr).Have(t.Context(), []byte("id")); err != wire.NotOK {
+			t.Error(err)
+		}
+		s.wait("summary", 3)
+		s.stop()
+		var asked uint64
+		events := s.out.events(t)
+		for _, e := range events[:len(events)-1] {
+			asked += e.Ops["HAVE"].Requests
+		}
+		if last := events[len(events)-1]; asked > 1 || last.Ops["HAVE"].Requests != 1 {
+			t.Errorf("interval summaries count %d requests, final summary is %+v; want 1 request", asked, last)
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -102,6 +103,7 @@ func long(n int) string { return strings.Repeat("x", n) }
 
 func listen(t *testing.T, s string) net.Listener {
 	t.Helper()
+	realclock.Check(t)
 	l, err := testutil.Address(t, s).Listen(context.Background())
 	if err != nil {
 		t.Fatalf("%s: %v", s, err)
@@ -124,7 +126,7 @@ func checkPingPong(t *testing.T, client, server net.Conn) {
 	}
 }
 
-func TestListenAndDial(t *testing.T) {
+func testListenAndDial(t *testing.T) {
 	ctx := context.Background()
 	for _, s := range []string{
 		"IP:0", "IP:127.0.0.1:0", "IP:localhost:0", "IPv4:0", "IPv4::0", "UNIX:" + t.TempDir() + "/s",
@@ -157,7 +159,7 @@ func TestListenAndDial(t *testing.T) {
 	}
 }
 
-func TestListenUnix(t *testing.T) {
+func testListenUnix(t *testing.T) {
 	ctx := context.Background()
 	path := filepath.Join(t.TempDir(), "s")
 	a := testutil.Address(t, "UNIX:"+path)

@@ -50,7 +50,7 @@ func connectedPair(t *testing.T) (client, server net.Conn) {
 	return client, server
 }
 
-func TestListenOnInheritedListener(t *testing.T) {
+func testListenOnInheritedListener(t *testing.T) {
 	inherited := listen(t, "IP:127.0.0.1:0")
 	address := testutil.Address(t, "FD:"+inheritDescriptor(t, inherited.(*net.TCPListener)))
 	if _, err := address.Dial(context.Background()); err == nil {
@@ -67,7 +67,7 @@ func TestListenOnInheritedListener(t *testing.T) {
 	checkPingPong(t, client, server)
 }
 
-func TestListenOnInheritedConnection(t *testing.T) {
+func testListenOnInheritedConnection(t *testing.T) {
 	client, theirs := connectedPair(t)
 	l := listen(t, "FD:"+inheritDescriptor(t, theirs.(*net.TCPConn)))
 	server, err := l.Accept()
@@ -107,7 +107,7 @@ func pipes(t *testing.T) (client net.Conn, address string) {
 	return client, address
 }
 
-func TestDescriptorPair(t *testing.T) {
+func testDescriptorPair(t *testing.T) {
 	client, address := pipes(t)
 	l := listen(t, address)
 	server, err := l.Accept()
@@ -147,9 +147,9 @@ func TestBadDescriptors(t *testing.T) {
 	}
 }
 
-// TestDescriptorIsTakenOnce checks that an FD: address cannot be used twice, even after the process has opened more
+// testDescriptorIsTakenOnce checks that an FD: address cannot be used twice, even after the process has opened more
 // files that could have reused the descriptor number.
-func TestDescriptorIsTakenOnce(t *testing.T) {
+func testDescriptorIsTakenOnce(t *testing.T) {
 	ctx := context.Background()
 	client, theirs := connectedPair(t)
 	single := testutil.Address(t, "FD:"+inheritDescriptor(t, theirs.(*net.TCPConn)))
@@ -181,6 +181,7 @@ func TestDescriptorIsTakenOnce(t *testing.T) {
 // TestStandardDescriptors checks that stdin and stdout can serve as the connection, as under inetd, and that files
 // opened later do not reuse descriptors 0 and 1.
 func TestStandardDescriptors(t *testing.T) {
+	testutil.Large(t)
 	const child = "WIRE_TEST_CHILD"
 	if os.Getenv(child) != "" {
 		l := listen(t, "FD:0:1")
@@ -209,8 +210,8 @@ func TestStandardDescriptors(t *testing.T) {
 	}
 }
 
-// TestDescriptorDeadlines checks that reads and writes on a pair of descriptors honor deadlines.
-func TestDescriptorDeadlines(t *testing.T) {
+// testDescriptorDeadlines checks that reads and writes on a pair of descriptors honor deadlines.
+func testDescriptorDeadlines(t *testing.T) {
 	client, _ := pipes(t)
 	testutil.OK(t, client.SetDeadline(time.Now().Add(-time.Second)))
 	if _, err := client.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -81,7 +81,7 @@ func TestRules(t *testing.T) {
 		{"end between messages", "00110000 00 00000001 00 01 01 0001 78", io.EOF, 15},
 		{"nothing", "", io.EOF, 0},
 	} {
-		t.Run(x.name, func(t *testing.T) {
+		testutil.RunBubble(t, x.name, func(t *testing.T) {
 			n, err := feedByteByByte(t, unhex(t, x.hex), wire.Requests)
 			if !errors.Is(err, x.err) || n != x.at {
 				t.Errorf("%v after %d bytes, want %v after %d", err, n, x.err, x.at)
@@ -91,7 +91,7 @@ func TestRules(t *testing.T) {
 			}
 		})
 	}
-	t.Run("request to a client", func(t *testing.T) {
+	testutil.RunBubble(t, "request to a client", func(t *testing.T) {
 		n, err := feedByteByByte(t, unhex(t, "00110000 00"+rest), wire.Responses)
 		if err != framing.ErrDirection || n != 5 {
 			t.Errorf("%v after %d bytes", err, n)

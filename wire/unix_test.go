@@ -15,6 +15,7 @@ import (
 // TestOneReplacesDeadSocket checks that when several listeners race to replace a stale Unix socket, exactly one
 // succeeds.
 func TestOneReplacesDeadSocket(t *testing.T) {
+	testutil.Large(t)
 	for range 100 {
 		path := filepath.Join(t.TempDir(), "s")
 		dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
@@ -43,9 +44,9 @@ func TestOneReplacesDeadSocket(t *testing.T) {
 	}
 }
 
-// TestCloseLeavesSuccessorsSocket checks that closing a listener does not remove a newer listener's socket file at the
+// testCloseLeavesSuccessorsSocket checks that closing a listener does not remove a newer listener's socket file at the
 // same path.
-func TestCloseLeavesSuccessorsSocket(t *testing.T) {
+func testCloseLeavesSuccessorsSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	a := testutil.Address(t, "UNIX:"+path)
 	old, err := a.Listen(context.Background())

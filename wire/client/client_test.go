@@ -255,7 +255,7 @@ func TestIdleConnectionClosedBeforeAnyUse(t *testing.T) {
 			}
 			respondAlways("\x00")(p)
 		})
-		time.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		testutil.OK(t, c.Have(t.Context(), []byte("id")))
 	})
 }
@@ -271,12 +271,12 @@ func TestServerDown(t *testing.T) {
 		conn := c.conn
 		c.mu.Unlock()
 		conn.Abort(errors.New("cut"))
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		start := time.Now()
 		for range 1000 {
 			err := c.Add(t.Context(), []byte("id"), []byte("data"), time.Second)
 			wantErrors(t, err, ErrNotSent, refused)
-			time.Sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		if calls := time.Since(start) - 10*time.Second; calls != 0 {
 			t.Errorf("the calls took %v", calls)
@@ -285,7 +285,7 @@ func TestServerDown(t *testing.T) {
 			t.Errorf("%d attempts to connect in 10 s", n)
 		}
 		s.set(nil)
-		time.Sleep(maxBackoff)
+		synctest.Sleep(maxBackoff)
 		testutil.OK(t, c.Have(t.Context(), []byte("id")))
 	})
 }
@@ -298,7 +298,7 @@ func TestServerThatOnlyAccepts(t *testing.T) {
 			if err := c.Have(t.Context(), []byte("id")); err == nil {
 				t.Error("Have succeeded although the server never responds")
 			}
-			time.Sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		if n := s.dialled(); n > 40 {
 			t.Errorf("%d attempts to connect in 10 s", n)
@@ -372,6 +372,7 @@ func TestDialErrors(t *testing.T) {
 // TestWithTLS checks that Dial honors WithTLS, and that it fails instead of falling back to plaintext if the address
 // or the dialer does not support TLS.
 func TestWithTLS(t *testing.T) {
+	testutil.Large(t)
 	web := httptest.NewTLSServer(nil)
 	defer web.Close()
 	secure := testutil.Address(t, "TLS:"+web.Listener.Addr().String())
@@ -398,28 +399,30 @@ func TestWithTLS(t *testing.T) {
 }
 
 func TestClientCloseDuringUse(t *testing.T) {
-	c, _ := newClient(t, respondAlways("\x00"))
-	var wg, answered sync.WaitGroup
-	answered.Add(8)
-	for range 8 {
-		wg.Go(func() {
-			for i := 0; ; i++ {
-				err := c.Have(t.Context(), []byte("id"))
-				if i == 0 {
-					answered.Done()
+	testutil.Bubble(t, func(t *testing.T) {
+		c, _ := newClient(t, respondAlways("\x00"))
+		var wg, answered sync.WaitGroup
+		answered.Add(8)
+		for range 8 {
+			wg.Go(func() {
+				for i := 0; ; i++ {
+					err := c.Have(t.Context(), []byte("id"))
+					if i == 0 {
+						answered.Done()
+					}
+					if err != nil {
+						wantErrors(t, err, ErrClosed)
+						return
+					}
 				}
-				if err != nil {
-					wantErrors(t, err, ErrClosed)
-					return
-				}
-			}
-		})
-	}
-	answered.Wait()
-	_ = c.Close()
-	wg.Wait()
-	_ = c.Close()
-	wantErrors(t, c.Add(t.Context(), []byte("id"), []byte("data"), time.Second), ErrClosed, ErrNotSent)
+			})
+		}
+		answered.Wait()
+		_ = c.Close()
+		wg.Wait()
+		_ = c.Close()
+		wantErrors(t, c.Add(t.Context(), []byte("id"), []byte("data"), time.Second), ErrClosed, ErrNotSent)
+	})
 }
 
 func TestCloseDuringDial(t *testing.T) {

@@ -20,60 +20,66 @@ import (
 )
 
 func TestResponsesInAnyOrder(t *testing.T) {
-	c, p := newConnPair(t, ConnConfig{})
-	const n = 50
-	out := make([]<-chan result, n)
-	for i := range out {
-		out[i] = doAsync(t.Context(), c, wire.OpGet, fmt.Sprint("id", i))
-	}
-	reqs := make([]wire.Message, n)
-	for i := range reqs {
-		reqs[i] = p.request()
-	}
-	for i := n - 1; i >= 0; i-- {
-		p.respond(reqs[i], "data of "+string(reqs[i].Payload))
-	}
-	for i := range out {
-		if r := <-out[i]; r.err != nil || string(r.payload) != fmt.Sprint("data of id", i) {
-			t.Errorf("request %d: %q, %v", i, r.payload, r.err)
+	testutil.Bubble(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{})
+		const n = 50
+		out := make([]<-chan result, n)
+		for i := range out {
+			out[i] = doAsync(t.Context(), c, wire.OpGet, fmt.Sprint("id", i))
 		}
-	}
-	if n := c.InFlight(); n != 0 {
-		t.Errorf("%d requests in flight after all were answered", n)
-	}
+		reqs := make([]wire.Message, n)
+		for i := range reqs {
+			reqs[i] = p.request()
+		}
+		for i := n - 1; i >= 0; i-- {
+			p.respond(reqs[i], "data of "+string(reqs[i].Payload))
+		}
+		for i := range out {
+			if r := <-out[i]; r.err != nil || string(r.payload) != fmt.Sprint("data of id", i) {
+				t.Errorf("request %d: %q, %v", i, r.payload, r.err)
+			}
+		}
+		if n := c.InFlight(); n != 0 {
+			t.Errorf("%d requests in flight after all were answered", n)
+		}
+	})
 }
 
 func TestManyCallersLargeAndSmall(t *testing.T) {
-	c, p := newConnPair(t, ConnConfig{MaxInFlight: 7})
-	go p.echo()
-	var wg sync.WaitGroup
-	for g := range 16 {
-		wg.Go(func() {
-			for i := range 60 {
-				payload := make([]byte, (g*60+i)*97%(wire.MaxPayload+1))
-				for j := range payload {
-					payload[j] = byte(g ^ i ^ j)
+	testutil.Bubble(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{MaxInFlight: 7})
+		go p.echo()
+		var wg sync.WaitGroup
+		for g := range 16 {
+			wg.Go(func() {
+				for i := range 60 {
+					payload := make([]byte, (g*60+i)*97%(wire.MaxPayload+1))
+					for j := range payload {
+						payload[j] = byte(g ^ i ^ j)
+					}
+					got, err := c.Do(t.Context(), wire.Op(i%4), payload)
+					if err != nil || !bytes.Equal(got, payload) {
+						t.Errorf("caller %d request %d of %d bytes: %d bytes, %v", g, i, len(payload), len(got), err)
+					}
 				}
-				got, err := c.Do(t.Context(), wire.Op(i%4), payload)
-				if err != nil || !bytes.Equal(got, payload) {
-					t.Errorf("caller %d request %d of %d bytes: %d bytes, %v", g, i, len(payload), len(got), err)
-				}
-			}
-		})
-	}
-	wg.Wait()
+			})
+		}
+		wg.Wait()
+	})
 }
 
 func TestResponseIsCopied(t *testing.T) {
-	c, p := newConnPair(t, ConnConfig{})
-	go p.echo()
-	first, _ := c.Do(t.Context(), wire.OpGet, []byte("the first"))
-	for range 10 {
-		_, _ = c.Do(t.Context(), wire.OpGet, []byte("another one"))
-	}
-	if string(first) != "the first" {
-		t.Errorf("later requests overwrote the first response: %q", first)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{})
+		go p.echo()
+		first, _ := c.Do(t.Context(), wire.OpGet, []byte("the first"))
+		for range 10 {
+			_, _ = c.Do(t.Context(), wire.OpGet, []byte("another one"))
+		}
+		if string(first) != "the first" {
+			t.Errorf("later requests overwrote the first response: %q", first)
+		}
+	})
 }
 
 func TestContextDone(t *testing.T) {
@@ -203,16 +209,18 @@ func TestPeerThatNeverReads(t *testing.T) {
 }
 
 func TestTruncatedResponse(t *testing.T) {
-	c, p := newConnPair(t, ConnConfig{})
-	out := doAsync(t.Context(), c, wire.OpGet, "id")
-	m := p.request()
-	m.Response, m.Payload = true, make([]byte, 3000)
-	b := wire.AppendMessage(nil, &m)
-	if _, err := p.nc.Write(b[:2500]); err != nil {
-		t.Fatal(err)
-	}
-	_ = p.nc.Close()
-	wantErrors(t, (<-out).err, ErrLost, wire.ErrCorrupt, framing.ErrTruncated)
+	testutil.Bubble(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{})
+		out := doAsync(t.Context(), c, wire.OpGet, "id")
+		m := p.request()
+		m.Response, m.Payload = true, make([]byte, 3000)
+		b := wire.AppendMessage(nil, &m)
+		if _, err := p.nc.Write(b[:2500]); err != nil {
+			t.Fatal(err)
+		}
+		_ = p.nc.Close()
+		wantErrors(t, (<-out).err, ErrLost, wire.ErrCorrupt, framing.ErrTruncated)
+	})
 }
 
 func TestCorruptResponses(t *testing.T) {
@@ -251,30 +259,32 @@ func TestCorruptResponses(t *testing.T) {
 }
 
 func TestCloseDuringUse(t *testing.T) {
-	c, p := newConnPair(t, ConnConfig{})
-	go p.echo()
-	var wg sync.WaitGroup
-	var answered sync.WaitGroup
-	answered.Add(8)
-	for range 8 {
-		wg.Go(func() {
-			for i := 0; ; i++ {
-				_, err := c.Do(t.Context(), wire.OpGet, []byte("x"))
-				if i == 0 {
-					answered.Done()
+	testutil.Bubble(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{})
+		go p.echo()
+		var wg sync.WaitGroup
+		var answered sync.WaitGroup
+		answered.Add(8)
+		for range 8 {
+			wg.Go(func() {
+				for i := 0; ; i++ {
+					_, err := c.Do(t.Context(), wire.OpGet, []byte("x"))
+					if i == 0 {
+						answered.Done()
+					}
+					if err != nil {
+						wantErrors(t, err, ErrClosed)
+						return
+					}
 				}
-				if err != nil {
-					wantErrors(t, err, ErrClosed)
-					return
-				}
-			}
-		})
-	}
-	answered.Wait()
-	testutil.OK(t, c.Close())
-	testutil.OK(t, c.Close())
-	wg.Wait()
-	wantErrors(t, c.Err(), ErrClosed)
+			})
+		}
+		answered.Wait()
+		testutil.OK(t, c.Close())
+		testutil.OK(t, c.Close())
+		wg.Wait()
+		wantErrors(t, c.Err(), ErrClosed)
+	})
 }
 
 func TestStart(t *testing.T) {
@@ -322,7 +332,7 @@ func TestStart(t *testing.T) {
 func TestSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{})
-		time.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		if s := c.Silence(); s != 0 {
 			t.Errorf("Silence() = %v without any request, want 0", s)
 		}
@@ -331,14 +341,14 @@ func TestSilence(t *testing.T) {
 		out := doAsync(ctx, c, wire.OpGet, "x")
 		m := p.request()
 		<-out
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if s := c.Silence(); s != 3*time.Second {
 			t.Errorf("silent for %v, want 3s", s)
 		}
 		m.Response = true
 		response := wire.AppendMessage(nil, &m)
 		for i := range response {
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			p.nc.Write(response[i : i+1])
 			synctest.Wait()
 			link := remote.LinkOf(c)
@@ -351,6 +361,7 @@ func TestSilence(t *testing.T) {
 
 // TestStuckConnection checks that Close returns even if the server blocks the orderly shutdown of the TLS connection.
 func TestStuckConnection(t *testing.T) {
+	testutil.LargeButRaced(t)
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
 	nc := testutil.NewStuckTLS(ours)
@@ -360,51 +371,57 @@ func TestStuckConnection(t *testing.T) {
 }
 
 func TestRequestAgainstTheRules(t *testing.T) {
-	c, _ := newConnPair(t, ConnConfig{})
-	_, err := c.Do(t.Context(), codec.UserOps, nil)
-	wantErrors(t, err, ErrRequest, ErrNotSent)
-	_, err = c.Do(t.Context(), wire.OpAdd, make([]byte, wire.MaxPayload+1))
-	wantErrors(t, err, ErrRequest, ErrNotSent)
-	if c.InFlight() != 0 || c.Err() != nil {
-		t.Error("an invalid request stayed in flight or closed the connection")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, _ := newConnPair(t, ConnConfig{})
+		_, err := c.Do(t.Context(), codec.UserOps, nil)
+		wantErrors(t, err, ErrRequest, ErrNotSent)
+		_, err = c.Do(t.Context(), wire.OpAdd, make([]byte, wire.MaxPayload+1))
+		wantErrors(t, err, ErrRequest, ErrNotSent)
+		if c.InFlight() != 0 || c.Err() != nil {
+			t.Error("an invalid request stayed in flight or closed the connection")
+		}
+	})
 }
 
 func TestCustomClass(t *testing.T) {
-	ours, theirs := net.Pipe()
-	rules := wire.Rules{Response: true, Class: codec.ClassPeer, Ops: 9, MaxPayload: 1 << 20}
-	c := NewConn(ours, ConnConfig{Rules: rules})
-	defer c.Close()
-	requests := rules
-	requests.Response = false
-	p := &peer{t: t, nc: theirs, r: wire.NewReader(theirs, requests)}
-	go p.echo()
-	b, err := c.Do(t.Context(), codec.ClassPeer.Op(8), make([]byte, 1<<20))
-	if err != nil || len(b) != 1<<20 {
-		t.Errorf("%d bytes, %v", len(b), err)
-	}
-	_ = theirs.Close()
+	testutil.Bubble(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		rules := wire.Rules{Response: true, Class: codec.ClassPeer, Ops: 9, MaxPayload: 1 << 20}
+		c := NewConn(ours, ConnConfig{Rules: rules})
+		defer c.Close()
+		requests := rules
+		requests.Response = false
+		p := &peer{t: t, nc: theirs, r: wire.NewReader(theirs, requests)}
+		go p.echo()
+		b, err := c.Do(t.Context(), codec.ClassPeer.Op(8), make([]byte, 1<<20))
+		if err != nil || len(b) != 1<<20 {
+			t.Errorf("%d bytes, %v", len(b), err)
+		}
+		_ = theirs.Close()
+	})
 }
 
 // TestFarewellTwice checks that AskFarewell subscribes to the shutdown notice only once, and that a duplicate notice
 // from the server is harmless.
 func TestFarewellTwice(t *testing.T) {
-	c, p := newConnPair(t, ConnConfig{})
-	leaving := remote.LinkOf(c).AskFarewell()
-	m := p.request()
-	p.respond(m, "\x01")
-	p.respond(m, "\x02")
-	<-leaving
-	if again := remote.LinkOf(c).AskFarewell(); again != leaving {
-		t.Error("the second AskFarewell returned a different channel")
-	}
-	p.respond(m, "\x02")
-	answered := doAsync(t.Context(), c, wire.OpHave, "id")
-	if m = p.request(); string(m.Payload) != "id" {
-		t.Errorf("the server was asked for %q", m.Payload)
-	}
-	p.respond(m, "\x02")
-	if r := <-answered; r.err != nil {
-		t.Error(r.err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{})
+		leaving := remote.LinkOf(c).AskFarewell()
+		m := p.request()
+		p.respond(m, "\x01")
+		p.respond(m, "\x02")
+		<-leaving
+		if again := remote.LinkOf(c).AskFarewell(); again != leaving {
+			t.Error("the second AskFarewell returned a different channel")
+		}
+		p.respond(m, "\x02")
+		answered := doAsync(t.Context(), c, wire.OpHave, "id")
+		if m = p.request(); string(m.Payload) != "id" {
+			t.Errorf("the server was asked for %q", m.Payload)
+		}
+		p.respond(m, "\x02")
+		if r := <-answered; r.err != nil {
+			t.Error(r.err)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -56,7 +57,7 @@ func TestLoginExample(t *testing.T) {
 		outage.Store(false)
 
 		for range 2 { // Each visit extends the login.
-			time.Sleep(idleTimeout * 2 / 3)
+			synctest.Sleep(idleTimeout * 2 / 3)
 			if page := b.visit("GET /cart", "", http.StatusOK); page != "u1 [tea]\n" {
 				t.Errorf("got the page %q", page)
 			}
@@ -67,7 +68,7 @@ func TestLoginExample(t *testing.T) {
 		otherTab.visit("POST /logout", "", http.StatusOK)
 
 		b.visit("POST /login", "user=u1&password=example", http.StatusOK)
-		time.Sleep(idleTimeout + time.Second)
+		synctest.Sleep(idleTimeout + time.Second)
 		b.visit("GET /cart", "", http.StatusUnauthorized)
 		b.cookie.Value = strings.Repeat("x", 2*wire.MaxKey)
 		b.visit("GET /cart", "", http.StatusUnauthorized)

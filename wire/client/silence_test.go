@@ -59,7 +59,7 @@ func TestLeavesSilentConnection(t *testing.T) {
 			if call(t.Context(), c) == nil {
 				t.Fatal("a call succeeded without a response")
 			}
-			time.Sleep(maxSilence)
+			synctest.Sleep(maxSilence)
 			testutil.OK(t, c.Remove(t.Context(), id))
 			<-closed
 		})
@@ -78,7 +78,7 @@ func TestLongCallOutlivesRetirement(t *testing.T) {
 		c, _ := newClient(t, serve)
 		long := startLongWrite(t, c)
 		wantErrors(t, c.Have(t.Context(), []byte("id")), ErrTimeout)
-		time.Sleep(maxSilence)
+		synctest.Sleep(maxSilence)
 		if err := c.Have(t.Context(), []byte("id")); err != nil {
 			t.Errorf("a call after the silence: %v", err)
 		}
@@ -94,9 +94,9 @@ func TestKeepsHealthyConnection(t *testing.T) {
 			p.request()
 			respondAlways("\x00")(p)
 		})
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		startLongWrite(t, c)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		testutil.OK(t, c.Have(t.Context(), []byte("id")))
 		if n := s.dialled(); n != 1 {
 			t.Errorf("got %d connections, want 1", n)
@@ -112,7 +112,7 @@ func TestRetiredConnections(t *testing.T) {
 		var calls []<-chan error
 		for range 4 * maxRetired {
 			calls = append(calls, startLongWrite(t, c))
-			time.Sleep(2 * maxSilence)
+			synctest.Sleep(2 * maxSilence)
 		}
 		if n := s.dialled(); n != 1+maxRetired {
 			t.Errorf("got %d connections, want %d", n, 1+maxRetired)

@@ -12,6 +12,7 @@ import (
 
 // TestCloseDropsUnsentBytes checks that the kernel does not deliver requests after they have failed.
 func TestCloseDropsUnsentBytes(t *testing.T) {
+	testutil.Large(t)
 	testutil.NeedsLinux(t, "the number of unacknowledged bytes")
 	l := testutil.Listen(t, "tcp")
 	nc := testutil.Dial(t, "tcp", l.Addr().String())

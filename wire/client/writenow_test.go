@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"net"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,11 +17,8 @@ import (
 // of requests, which forces partial writes.
 func socketPair(t *testing.T) (*Conn, net.Conn) {
 	t.Helper()
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	testutil.OK(t, err)
-	defer l.Close()
-	a, err := net.Dial("unix", l.Addr().String())
-	testutil.OK(t, err)
+	l := testutil.Listen(t, "unix")
+	a := testutil.Dial(t, "unix", l.Addr().String())
 	b, err := l.Accept()
 	testutil.OK(t, err)
 	t.Cleanup(func() { b.Close() })
@@ -35,6 +31,7 @@ func socketPair(t *testing.T) (*Conn, net.Conn) {
 // TestWriteNowLeavesRest checks that when the kernel accepts only part of a non-blocking write, the remaining bytes are
 // sent later, complete and in order.
 func TestWriteNowLeavesRest(t *testing.T) {
+	testutil.LargeButRaced(t)
 	c, peer := socketPair(t)
 	payload := bytes.Repeat([]byte("0123456789abcdef"), wire.MaxPayload/16)
 	answers := make(chan error, 100)
@@ -63,6 +60,7 @@ func TestWriteNowLeavesRest(t *testing.T) {
 // TestWriteNowLost checks that if the peer closes the connection after part of the first request was written, the first
 // request fails with ErrLost and the second with ErrNotSent.
 func TestWriteNowLost(t *testing.T) {
+	testutil.LargeButRaced(t)
 	c, peer := socketPair(t)
 	payload := make([]byte, wire.MaxPayload)
 	first, second := make(chan error, 1), make(chan error, 1)

@@ -170,8 +170,7 @@ func TestBulkGetWithoutMemory(t *testing.T) {
 			p.client.Send(p.get)
 			synctest.Wait()
 			for range 2 * len(p.values) { // Each store request takes a millisecond of the fake clock.
-				time.Sleep(time.Millisecond)
-				synctest.Wait()
+				synctest.Sleep(time.Millisecond)
 				if work.Waiting() > 0 {
 					t.Fatal("the get waits for memory")
 				}

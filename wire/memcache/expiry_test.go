@@ -53,21 +53,23 @@ func TestSlowWriteKeepsItsDeadline(t *testing.T) {
 // TestUnsignedNegativeExpiry checks each text and meta command that sets an expiry, with negative numbers as pylibmc
 // prints them. memcached 1.6.18 gives the same results, except for the time in 2100.
 func TestUnsignedNegativeExpiry(t *testing.T) {
-	_, addr := start(t, memcache.Config{})
-	c := fronttest.Dial(t, addr)
-	for _, request := range []string{
-		"set k 0 %d 1\r\n1", "replace k 0 %d 1\r\n1", "delete k\r\nadd k 0 %d 1\r\n1", "touch k %d", "gat %d k",
-		"gats %d k", "ms k 1 T%d\r\n1", "mg k T%d", "ma k T%d", "delete k\r\nmg k N%d", "delete k\r\nma k N%d",
-	} {
-		for expiry, want := range map[int64]string{1<<32 - 1: "EN", 1<<32 - 86400: "EN", 4102444800: "HD"} {
-			c.Send(fmt.Sprintf("set k 0 100 1\r\n1\r\n"+request+"\r\nmg k\r\nmn\r\n", expiry))
-			last := ""
-			for line := c.Line(); line != "MN" && line != ""; line = c.Line() {
-				last = line
-			}
-			if last != want {
-				t.Errorf("%q with %d: mg returns %q, want %q", request, expiry, last, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		_, addr := start(t, memcache.Config{})
+		c := fronttest.Dial(t, addr)
+		for _, request := range []string{
+			"set k 0 %d 1\r\n1", "replace k 0 %d 1\r\n1", "delete k\r\nadd k 0 %d 1\r\n1", "touch k %d", "gat %d k",
+			"gats %d k", "ms k 1 T%d\r\n1", "mg k T%d", "ma k T%d", "delete k\r\nmg k N%d", "delete k\r\nma k N%d",
+		} {
+			for expiry, want := range map[int64]string{1<<32 - 1: "EN", 1<<32 - 86400: "EN", 4102444800: "HD"} {
+				c.Send(fmt.Sprintf("set k 0 100 1\r\n1\r\n"+request+"\r\nmg k\r\nmn\r\n", expiry))
+				last := ""
+				for line := c.Line(); line != "MN" && line != ""; line = c.Line() {
+					last = line
+				}
+				if last != want {
+					t.Errorf("%q with %d: mg returns %q, want %q", request, expiry, last, want)
+				}
 			}
 		}
-	}
+	})
 }

@@ -33,7 +33,7 @@ func TestFailedGetKCloses(t *testing.T) {
 		"timeout":   context.DeadlineExceeded,
 	} {
 		t.Run(name, func(t *testing.T) {
-			fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
+			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 				cfg := memcache.Config{Store: as}
 				cfg.RequestTimeout = time.Second
 				_, addr := start(t, cfg)

@@ -72,12 +72,14 @@ func seed(f *testing.F, codec fronttest.Codec, names ...string) {
 func FuzzText(f *testing.F) {
 	seed(f, fronttest.Text{}, "text", "meta")
 	f.Fuzz(func(t *testing.T, in []byte, piece uint8) {
-		if len(in) == 0 || in[0] == 0x80 {
-			t.Skip()
-		}
-		if out := checkChunkingIndependent(t, in, piece); len(out) > 0 && !bytes.HasSuffix(out, []byte("\r\n")) {
-			t.Errorf("request %q: got %q, want a response that ends with CRLF", in, out)
-		}
+		testutil.SerialBubble(t, func(t *testing.T) {
+			if len(in) == 0 || in[0] == 0x80 {
+				t.Skip()
+			}
+			if out := checkChunkingIndependent(t, in, piece); len(out) > 0 && !bytes.HasSuffix(out, []byte("\r\n")) {
+				t.Errorf("request %q: got %q, want a response that ends with CRLF", in, out)
+			}
+		})
 	})
 }
 
@@ -86,14 +88,16 @@ func FuzzText(f *testing.F) {
 func FuzzBinary(f *testing.F) {
 	seed(f, fronttest.Binary{}, "binary")
 	f.Fuzz(func(t *testing.T, in []byte, piece uint8) {
-		if len(in) == 0 || in[0] != 0x80 {
-			t.Skip()
-		}
-		for out := checkChunkingIndependent(t, in, piece); len(out) > 0; {
-			if len(out) < 24 || out[0] != 0x81 || len(out) < 24+int(binary.BigEndian.Uint32(out[8:])) {
-				t.Fatalf("request %q: got %q, want a complete binary response", in, out)
+		testutil.SerialBubble(t, func(t *testing.T) {
+			if len(in) == 0 || in[0] != 0x80 {
+				t.Skip()
 			}
-			out = out[24+int(binary.BigEndian.Uint32(out[8:])):]
-		}
+			for out := checkChunkingIndependent(t, in, piece); len(out) > 0; {
+				if len(out) < 24 || out[0] != 0x81 || len(out) < 24+int(binary.BigEndian.Uint32(out[8:])) {
+					t.Fatalf("request %q: got %q, want a complete binary response", in, out)
+				}
+				out = out[24+int(binary.BigEndian.Uint32(out[8:])):]
+			}
+		})
 	})
 }

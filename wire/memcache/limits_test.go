@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"testing"
@@ -17,8 +18,7 @@ import (
 // TestDeclaredLengths checks that a request that declares an oversized value is rejected before the value arrives, and
 // that the value is then discarded without being buffered.
 func TestDeclaredLengths(t *testing.T) {
-	_, addr := start(t, memcache.Config{})
-	chunk := bytes.Repeat([]byte("x"), 1<<20)
+	chunk := bytes.Repeat([]byte("x"), 1<<16)
 	for _, c := range []struct{ name, request, want string }{
 		{"text", "set a 0 0 2147483645\r\n", "SERVER_ERROR object too large for cache\r\n"},
 		{"meta", "ms a 2147483645\r\n", "SERVER_ERROR object too large for cache\r\n"},
@@ -28,18 +28,17 @@ func TestDeclaredLengths(t *testing.T) {
 			"\x81\x99\x00\x00\x00\x00\x00\x81\x00\x00\x00\x0f" + strings.Repeat("\x00", 12) + "Unknown command"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := fronttest.Dial(t, addr)
-			if n := fronttest.Allocated(func() {
-				p.Send(c.request)
-				p.Want(c.want)
-				for range 16 {
-					if _, err := p.Write(chunk); err != nil {
-						t.Fatal(err)
-					}
+			testutil.SerialBubble(t, func(t *testing.T) {
+				_, addr := start(t, memcache.Config{})
+				p := fronttest.Dial(t, addr)
+				if n := fronttest.Allocated(func() {
+					p.Send(c.request)
+					p.Want(c.want)
+					testutil.OK(t, p.Stream(chunk, 256))
+				}); n > 4<<20 {
+					t.Errorf("discarding 16 MiB allocated %d bytes, want at most 4 MiB", n)
 				}
-			}); n > 4<<20 {
-				t.Errorf("discarding 16 MiB allocated %d bytes, want at most 4 MiB", n)
-			}
+			})
 		})
 	}
 }
@@ -81,10 +80,10 @@ func readLate(t *testing.T, as store.Records, db uint8) {
 
 // TestLongGets checks that every text command that reads several keys accepts a line that needs many reads.
 func TestLongGets(t *testing.T) {
-	_, addr := start(t, memcache.Config{})
 	missing := strings.Repeat(" "+strings.Repeat("k", 250), 1000)
 	for _, command := range []string{"get", "gets", "gat 600", "gats 600", "  gat 600"} {
-		t.Run(command, func(t *testing.T) {
+		testutil.RunBubble(t, command, func(t *testing.T) {
+			_, addr := start(t, memcache.Config{})
 			p := fronttest.Dial(t, addr)
 			p.Send("set last 0 0 1\r\nA\r\n" + command + missing + " last\r\n")
 			p.Want("STORED\r\n")
@@ -99,8 +98,6 @@ func TestLongGets(t *testing.T) {
 // TestUnterminatedRequests checks that the server closes a connection that sends an endless line or invalid binary
 // packets, with bounded memory use and without affecting other clients.
 func TestUnterminatedRequests(t *testing.T) {
-	s, addr := start(t, memcache.Config{})
-	other := fronttest.Dial(t, addr)
 	for _, c := range []struct{ name, first, more string }{
 		{"line", "", "x"},
 		{"get", "get ", "a "},
@@ -111,31 +108,31 @@ func TestUnterminatedRequests(t *testing.T) {
 		{"text after all", "version\r\n", "\x80\x00\x00\x00"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := fronttest.Dial(t, addr)
-			chunk := bytes.Repeat([]byte(c.more), 1<<12)
-			if n := fronttest.Allocated(func() {
-				p.Send(c.first)
-				var err error
-				for err == nil {
-					_, err = p.Write(chunk)
+			testutil.SerialBubble(t, func(t *testing.T) {
+				s, addr := start(t, memcache.Config{})
+				p, other := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
+				chunk := bytes.Repeat([]byte(c.more), 1<<12)
+				if n := fronttest.Allocated(func() {
+					p.Send(c.first)
+					if err := p.Stream(chunk, math.MaxInt); errors.Is(err, os.ErrDeadlineExceeded) {
+						t.Error("write timed out, want the server to close the connection")
+					}
+				}); n > 16<<20 {
+					t.Errorf("allocated %d bytes, want at most 16 MiB", n)
 				}
-				if errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Error("write timed out, want the server to close the connection")
+				other.Send("version\r\n")
+				other.Want("VERSION 1.6.18\r\n")
+				if n := s.Stats().Broken; n != 1 {
+					t.Errorf("got %d connections closed for protocol errors, want 1", n)
 				}
-			}); n > 16<<20 {
-				t.Errorf("allocated %d bytes, want at most 16 MiB", n)
-			}
-			other.Send("version\r\n")
-			other.Want("VERSION 1.6.18\r\n")
+			})
 		})
-	}
-	if n := s.Stats().Broken; n != 7 {
-		t.Errorf("got %d connections closed for protocol errors, want 7", n)
 	}
 }
 
 // TestIdle checks that 10,000 idle connections do not hinder an active client.
 func TestIdle(t *testing.T) {
+	testutil.Large(t)
 	fronttest.Idle(t, func(maxConns int) (string, func() uint64) {
 		s, addr := start(t, memcache.Config{Limits: memcache.Limits{MaxConns: maxConns}})
 		return addr, func() uint64 { return s.Stats().Refused }

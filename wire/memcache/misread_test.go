@@ -44,7 +44,7 @@ func TestFailedQuietWrite(t *testing.T) {
 		{"write is not quiet", store.ErrFull, withoutOpaque("04 k=a") + version, []uint16{0x82, 0}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
+			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 				var log testutil.Buffer
 				_, addr := start(t, memcache.Config{Store: as, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 				s.AnswerAll(t, c.failure)
@@ -64,7 +64,7 @@ func TestFailedQuietWrite(t *testing.T) {
 
 // TestFailedGetKQCloses checks that a GETKQ with an opaque value, as libmemcached sends it, gets no error response.
 func TestFailedGetKQCloses(t *testing.T) {
-	fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
+	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		var log testutil.Buffer
 		_, addr := start(t, memcache.Config{Store: as, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		s.AnswerAll(t, wire.Disconnected)
@@ -82,25 +82,27 @@ func TestFailedGetKQCloses(t *testing.T) {
 // TestRequestsAfterFailedVersion checks that a client that was told that the server is not ready does not wait for the
 // store, until the server is ready.
 func TestRequestsAfterFailedVersion(t *testing.T) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	s := &fronttest.Unready{Records: m, Why: store.ErrDown}
-	_, addr := start(t, memcache.Config{Store: s})
-	p := fronttest.Dial(t, addr)
-	ask := func(request string, want uint16) {
-		t.Helper()
-		p.Send(withoutOpaque(request))
-		head := make([]byte, 24)
-		if _, err := p.Read(head); err != nil || binary.BigEndian.Uint16(head[6:]) != want {
-			t.Fatalf("%s: got header %x, %v; want status %#x", request, head, err, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		s := &fronttest.Unready{Records: m, Why: store.ErrDown}
+		_, addr := start(t, memcache.Config{Store: s})
+		p := fronttest.Dial(t, addr)
+		ask := func(request string, want uint16) {
+			t.Helper()
+			p.Send(withoutOpaque(request))
+			head := make([]byte, 24)
+			if _, err := p.Read(head); err != nil || binary.BigEndian.Uint16(head[6:]) != want {
+				t.Fatalf("%s: got header %x, %v; want status %#x", request, head, err, want)
+			}
+			p.Read(make([]byte, head[11]))
 		}
-		p.Read(make([]byte, head[11]))
-	}
-	ask("00 k=a", 0x01)
-	ask("0b", 0x01)
-	ask("00 k=a", 0x86)
-	s.Why = nil
-	ask("00 k=a", 0x01)
-	s.Why = store.ErrDown
-	ask("00 k=a", 0x01)
+		ask("00 k=a", 0x01)
+		ask("0b", 0x01)
+		ask("00 k=a", 0x86)
+		s.Why = nil
+		ask("00 k=a", 0x01)
+		s.Why = store.ErrDown
+		ask("00 k=a", 0x01)
+	})
 }

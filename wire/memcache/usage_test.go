@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/protocol/virtualkey"
@@ -42,7 +43,7 @@ func TestStatsAtAProxy(t *testing.T) {
 		c.Want("STORED\r\n")
 		for _, hangs := range []bool{false, true, true} {
 			s.hangs.Store(hangs)
-			time.Sleep(time.Minute) // The previous query times out.
+			synctest.Sleep(time.Minute) // The previous query times out.
 			c.SetDeadline(time.Now().Add(300 * time.Millisecond))
 			const pipelined = 3
 			c.Send(strings.Repeat("stats\r\n", pipelined))

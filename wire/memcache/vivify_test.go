@@ -3,6 +3,7 @@ package memcache_test
 import (
 	"maps"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/fronttest"
@@ -27,7 +28,7 @@ func TestVivifyHasOneWinner(t *testing.T) {
 			if want := map[string]int{"HD W": 1, "HD Z": 3}; !maps.Equal(got, want) {
 				t.Fatalf("got the responses %v, want %v", got, want)
 			}
-			time.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -13,6 +14,9 @@ import (
 func TestCutOffNodeEndsConnections(t *testing.T) {
 	for _, node := range []string{"n1", "n2"} { // the leader and a follower
 		testutil.RunBubble(t, node, func(t *testing.T) {
+			if node == "n1" {
+				testutil.LargeButRaced(t) // Simulating the election is slow.
+			}
 			c := startSentinels(t, resp.Config{QueueWait: time.Minute}, "")
 			worker := c.dial(node, "SELECT 1", "BLPOP jobs 0.01", "SET progress 1")
 			producer := c.dial(node, "SELECT 1", "RPUSH other 1")
@@ -31,7 +35,7 @@ func TestCutOffNodeEndsConnections(t *testing.T) {
 					}
 				}
 				site, formerProducer = c.dial(node, "ECHO again"), c.dial(node, "ECHO again")
-				time.Sleep(10 * time.Second)
+				synctest.Sleep(10 * time.Second)
 				c.Nodes[node].Heal()
 				c.await(node, "PING", "+PONG")
 				for _, kept := range []pushClient{worker, producer, caching, majority, site} {
@@ -46,11 +50,12 @@ func TestCutOffNodeEndsConnections(t *testing.T) {
 
 // TestCutOffNodeKeepsWaitingConnections checks that Config.OutageWait keeps every connection open.
 func TestCutOffNodeKeepsWaitingConnections(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c := startSentinels(t, resp.Config{OutageWait: time.Minute}, "")
 		idle := c.dial("n2", "PING")
 		c.Nodes["n2"].Isolate()
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		idle.do("ECHO connected", "connected")
 	})
 }

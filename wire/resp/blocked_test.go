@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/fronttest"
@@ -83,7 +84,7 @@ func (c blockingClient) send(commands string) {
 // block sends a command, and lets enough time pass on the fake clock for the command to block.
 func (c blockingClient) block(command string) blockingClient {
 	c.send(command)
-	time.Sleep(20 * time.Millisecond)
+	synctest.Sleep(20 * time.Millisecond)
 	return c
 }
 
@@ -206,9 +207,9 @@ func TestIdleWaitersReadNothing(t *testing.T) {
 		dial().block("XREAD BLOCK 0 STREAMS s $")
 		waiter := dial().block("BLPOP l 0")
 		for _, counter := range []*atomic.Int64{&s.values, &s.reads} {
-			time.Sleep(2 * time.Second)
+			synctest.Sleep(2 * time.Second)
 			before := counter.Load()
-			if time.Sleep(30 * time.Second); counter.Load() != before {
+			if synctest.Sleep(30 * time.Second); counter.Load() != before {
 				t.Errorf("%d reads by idle clients; older store: %v", counter.Load()-before, s.older.Load())
 			}
 			s.older.Store(false)
@@ -286,9 +287,9 @@ func TestBlockedConsumersUnderLoad(t *testing.T) {
 		producer := dials[0]()
 		for i := 0; i < items; i += 3 {
 			producer.do(fmt.Sprintf("RPUSH %c %d %d %d", 'a'+rng.IntN(2), i, i+1, i+2))
-			time.Sleep(time.Duration(rng.Int64N(int64(4 * time.Millisecond))))
+			synctest.Sleep(time.Duration(rng.Int64N(int64(4 * time.Millisecond))))
 		}
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		n, distinct := len(delivered), map[string]bool{}
 		for range n {
 			distinct[<-delivered] = true

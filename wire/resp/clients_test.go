@@ -16,6 +16,7 @@ import (
 // TestBenchmarkRuns checks that redis-benchmark can read the server's settings and run its basic tests without errors
 // or warnings.
 func TestBenchmarkRuns(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "redis-benchmark")
 	m := store.NewMemory(0)
 	defer m.Close()

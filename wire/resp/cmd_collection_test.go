@@ -63,26 +63,31 @@ func testCollectionsLikeRedis(t *testing.T) {
 
 // TestManySets checks that a SUNION that names one large set 60,000 times is rejected instead of running for minutes.
 func TestManySets(t *testing.T) {
-	_, addr := start(t, resp.Config{})
-	p := fronttest.Dial(t, addr)
-	p.Send(command("SADD", "s", strings.Repeat("v", 900<<10)))
-	p.Want(":1\r\n")
-	all := []string{"SUNION"}
-	for range 60000 {
-		all = append(all, "s")
-	}
-	p.Send(command(all...))
-	p.Want("-LIMIT these sets are too large: combine fewer at a time\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		_, addr := start(t, resp.Config{})
+		p := fronttest.Dial(t, addr)
+		p.Send(command("SADD", "s", strings.Repeat("v", 900<<10)))
+		p.Want(":1\r\n")
+		all := []string{"SUNION"}
+		for range 60000 {
+			all = append(all, "s")
+		}
+		p.Send(command(all...))
+		p.Want("-LIMIT these sets are too large: combine fewer at a time\r\n")
+	})
 }
 
 // TestLargestCollection checks that a command that would grow a collection beyond Config.MaxValue is rejected and
 // changes nothing.
 func TestLargestCollection(t *testing.T) {
-	_, addr := start(t, resp.Config{MaxValue: 1000})
-	p := fronttest.Dial(t, addr)
-	refused := "-LIMIT this collection would be too large for one key here\r\n"
-	p.Send(command("RPUSH", "l", strings.Repeat("a", 900)) + command("RPUSH", "l", strings.Repeat("b", 100)) +
-		command("LLEN", "l") + command("SADD", "s", strings.Repeat("a", 600)) +
-		command("SADD", "t", strings.Repeat("b", 600)) + command("SUNIONSTORE", "u", "s", "t") + command("EXISTS", "u"))
-	p.Want(":1\r\n" + refused + ":1\r\n:1\r\n:1\r\n" + refused + ":0\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		_, addr := start(t, resp.Config{MaxValue: 1000})
+		p := fronttest.Dial(t, addr)
+		refused := "-LIMIT this collection would be too large for one key here\r\n"
+		p.Send(command("RPUSH", "l", strings.Repeat("a", 900)) + command("RPUSH", "l", strings.Repeat("b", 100)) +
+			command("LLEN", "l") + command("SADD", "s", strings.Repeat("a", 600)) +
+			command("SADD", "t", strings.Repeat("b", 600)) + command("SUNIONSTORE", "u", "s", "t") +
+			command("EXISTS", "u"))
+		p.Want(":1\r\n" + refused + ":1\r\n:1\r\n:1\r\n" + refused + ":0\r\n")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp"
 )
 
@@ -42,19 +43,22 @@ func keyFlagQueries(t *testing.T, p *syncClient) map[string][][]string {
 
 // TestEveryKeyHasFlags checks that no command lacks its key flags. It also covers the commands that Redis 7.0 lacks.
 func TestEveryKeyHasFlags(t *testing.T) {
-	_, addr := startAt(t, resp.Config{}, "unix")
-	p := dialSync(t, addr)
-	for name, queries := range keyFlagQueries(t, p) {
-		for _, query := range queries {
-			if strings.Contains(p.do(query...), "*0()") {
-				t.Errorf("a key of %s has no flags. Add the command to commandsByKeyFlags.", name)
+	testutil.Bubble(t, func(t *testing.T) {
+		_, addr := startAt(t, resp.Config{}, "unix")
+		p := dialSync(t, addr)
+		for name, queries := range keyFlagQueries(t, p) {
+			for _, query := range queries {
+				if strings.Contains(p.do(query...), "*0()") {
+					t.Errorf("a key of %s has no flags. Add the command to commandsByKeyFlags.", name)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestKeyFlagsLikeRedis checks that each command has the same keys and key flags as in redis-server.
 func TestKeyFlagsLikeRedis(t *testing.T) {
+	testutil.Large(t)
 	our, their := startWithRedis(t)
 	ours, theirs := dialSync(t, our), dialSync(t, their)
 	for name, queries := range keyFlagQueries(t, ours) {

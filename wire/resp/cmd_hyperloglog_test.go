@@ -3,11 +3,14 @@ package resp_test
 import (
 	"fmt"
 	"testing"
+
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestHyperLogLogLikeRedis checks that the same elements give the same replies and the same stored bytes as in
 // redis-server, in the sparse and the dense encoding, and that each server reads the other's values.
 func TestHyperLogLogLikeRedis(t *testing.T) {
+	testutil.Large(t)
 	our, their := startWithRedis(t)
 	ours, theirs := dialSync(t, our), dialSync(t, their)
 	both := func(words ...string) {

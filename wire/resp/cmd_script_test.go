@@ -27,39 +27,42 @@ func testScriptsLikeRedis(t *testing.T) {
 // TestScriptsAreAtomic checks that concurrent scripts that move money between undeclared keys preserve the total. The
 // clients use two servers that share only the store, so scripts often conflict and are retried.
 func TestScriptsAreAtomic(t *testing.T) {
-	const accounts, clients, transfers = 3, 6, 60
-	m := store.NewMemory(0)
-	t.Cleanup(func() { m.Close() })
-	_, one := startAt(t, resp.Config{Store: m}, "unix")
-	_, other := startAt(t, resp.Config{Store: m}, "unix")
-	const transfer = `local from = redis.call('get', 'account:' .. ARGV[1])
+	testutil.Bubble(t, func(t *testing.T) {
+		const accounts, clients, transfers = 3, 6, 60
+		m := store.NewMemory(0)
+		t.Cleanup(func() { m.Close() })
+		_, one := startAt(t, resp.Config{Store: m}, "unix")
+		_, other := startAt(t, resp.Config{Store: m}, "unix")
+		const transfer = `local from = redis.call('get', 'account:' .. ARGV[1])
 		local to = redis.call('get', 'account:' .. ARGV[2])
 		redis.call('set', 'account:' .. ARGV[1], (from or 100) - 1)
 		redis.call('set', 'account:' .. ARGV[2], (to or 100) + 1)
 		redis.call('rpush', 'book', ARGV[1] .. ARGV[2])
 		return 'done'`
-	var all sync.WaitGroup
-	for i := range clients {
-		p := fronttest.Dial(t, []string{one, other}[i%2])
-		all.Go(func() {
-			for j := range transfers {
-				from := (i + j) % accounts
-				p.Send(fronttest.Command("EVAL", transfer, "0", fmt.Sprint(from), fmt.Sprint((from+1)%accounts)))
-				p.Want("$4\r\ndone\r\n")
-			}
-		})
-	}
-	all.Wait()
-	p := fronttest.Dial(t, one)
-	p.Send(fronttest.Command("EVAL", `local sum = 0
+		var all sync.WaitGroup
+		for i := range clients {
+			p := fronttest.Dial(t, []string{one, other}[i%2])
+			all.Go(func() {
+				for j := range transfers {
+					from := (i + j) % accounts
+					p.Send(fronttest.Command("EVAL", transfer, "0", fmt.Sprint(from), fmt.Sprint((from+1)%accounts)))
+					p.Want("$4\r\ndone\r\n")
+				}
+			})
+		}
+		all.Wait()
+		p := fronttest.Dial(t, one)
+		p.Send(fronttest.Command("EVAL", `local sum = 0
 		for i = 0, 2 do sum = sum + redis.call('get', 'account:' .. i) end
 		return {sum, redis.call('llen', 'book')}`, "0"))
-	p.Want(fmt.Sprintf("*2\r\n:%d\r\n:%d\r\n", 100*accounts, clients*transfers))
+		p.Want(fmt.Sprintf("*2\r\n:%d\r\n:%d\r\n", 100*accounts, clients*transfers))
+	})
 }
 
 // TestAbortedScripts checks that a script that times out or is killed has no effect, and that the connection stays
 // usable.
 func TestAbortedScripts(t *testing.T) {
+	testutil.Large(t)
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
 	cfg := resp.Config{Store: m}

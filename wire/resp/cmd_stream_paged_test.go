@@ -260,38 +260,42 @@ func TestStreamLargerThanOneValue(t *testing.T) {
 // TestCopiesOfPagedStream checks that COPY, MOVE, RENAME, and DUMP with RESTORE preserve a paged stream with its
 // pending entries, and that the copies are independent of the original.
 func TestCopiesOfPagedStream(t *testing.T) {
-	m := store.NewMemory(0)
-	t.Cleanup(func() { m.Close() })
-	_, addr := startAt(t, resp.Config{Store: m}, "unix")
-	c := dialStreams(t, addr)
-	c.fill(600, 40)
-	c.do("XGROUP CREATE s g 0", "XREADGROUP GROUP g a COUNT 300 STREAMS s >", "XREADGROUP GROUP g b STREAMS s >")
-	want := c.do("XINFO STREAM s FULL COUNT 0")[0]
-	payload, err := strconv.Unquote(c.do("DUMP s")[0])
-	testutil.OK(t, err)
-	c.c.Send(command("RESTORE", "restored", "0", payload))
-	readNormalized(t, c.r, []string{"RESTORE"})
-	c.do("COPY s copy", "RENAME copy renamed", "COPY s moved", "MOVE moved 1", "XTRIM s MAXLEN 300", "XACK s g 1")
-	c.want("XINFO STREAM restored FULL COUNT 0", want)
-	c.want("XINFO STREAM renamed FULL COUNT 0", want)
-	c.want("SELECT 1", "+OK")
-	c.want("XINFO STREAM moved FULL COUNT 0", want)
-	testutil.OK(t, storetest.CheckPages(t.Context(), m))
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		t.Cleanup(func() { m.Close() })
+		_, addr := startAt(t, resp.Config{Store: m}, "unix")
+		c := dialStreams(t, addr)
+		c.fill(600, 40)
+		c.do("XGROUP CREATE s g 0", "XREADGROUP GROUP g a COUNT 300 STREAMS s >", "XREADGROUP GROUP g b STREAMS s >")
+		want := c.do("XINFO STREAM s FULL COUNT 0")[0]
+		payload, err := strconv.Unquote(c.do("DUMP s")[0])
+		testutil.OK(t, err)
+		c.c.Send(command("RESTORE", "restored", "0", payload))
+		readNormalized(t, c.r, []string{"RESTORE"})
+		c.do("COPY s copy", "RENAME copy renamed", "COPY s moved", "MOVE moved 1", "XTRIM s MAXLEN 300", "XACK s g 1")
+		c.want("XINFO STREAM restored FULL COUNT 0", want)
+		c.want("XINFO STREAM renamed FULL COUNT 0", want)
+		c.want("SELECT 1", "+OK")
+		c.want("XINFO STREAM moved FULL COUNT 0", want)
+		testutil.OK(t, storetest.CheckPages(t.Context(), m))
+	})
 }
 
 // TestStreamOfManyConsumers checks that a stream that is large only because of its consumers stays a flat value.
 func TestStreamOfManyConsumers(t *testing.T) {
-	m := store.NewMemory(0)
-	t.Cleanup(func() { m.Close() })
-	_, addr := startAt(t, resp.Config{Store: m}, "unix")
-	c := dialStreams(t, addr)
-	c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
-	c.want("XGROUP CREATECONSUMER s g "+strings.Repeat("c", 20<<10), ":1")
-	records, err := m.Read(t.Context(), []store.Name{{Key: "s"}}, store.Roots)
-	testutil.OK(t, err)
-	if records[0].Tree != 0 {
-		t.Error("the flat stream owns a tree")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		t.Cleanup(func() { m.Close() })
+		_, addr := startAt(t, resp.Config{Store: m}, "unix")
+		c := dialStreams(t, addr)
+		c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
+		c.want("XGROUP CREATECONSUMER s g "+strings.Repeat("c", 20<<10), ":1")
+		records, err := m.Read(t.Context(), []store.Name{{Key: "s"}}, store.Roots)
+		testutil.OK(t, err)
+		if records[0].Tree != 0 {
+			t.Error("the flat stream owns a tree")
+		}
+	})
 }
 
 // TestGroupReadWithinMemoryBudget checks that XREADGROUP without COUNT delivers a backlog in several replies if

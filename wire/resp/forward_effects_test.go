@@ -59,6 +59,7 @@ func TestForwardedCommandWaitsForKeyLock(t *testing.T) {
 // TestLargeReadsStayOutOfTheLog checks which requests with a large result the leader executes. Those take one round
 // trip, and have their result stored in the Raft log if they write.
 func TestLargeReadsStayOutOfTheLog(t *testing.T) {
+	testutil.LargeButRaced(t)
 	value := strings.Repeat("x", 6000)
 	bulk := "$6000\r\n" + value + "\r\n"
 	const queued = "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n"
@@ -94,7 +95,7 @@ func TestLargeReadsStayOutOfTheLog(t *testing.T) {
 				t.Errorf("%s: executed at the leader: got %v, want %v", test.name, atLeader, test.atLeader)
 			}
 			if n > 1 {
-				time.Sleep(afterPause)
+				synctest.Sleep(afterPause)
 			}
 		}
 	})
@@ -126,7 +127,7 @@ func TestDeclinedReadPausesOnlySimilarPipelines(t *testing.T) {
 		}
 		wantForwarded("EXPIRE small 100", ":1")
 		wantForwarded("GET small\r\nINCR n", "v", ":1")
-		time.Sleep(afterPause)
+		synctest.Sleep(afterPause)
 		wantForwarded("GET small\r\nEXPIRE small 200", "v", ":1")
 	})
 }

@@ -118,7 +118,7 @@ func TestForwardingChangesNoReply(t *testing.T) {
 					var replies [2]string
 					for i, addr := range []string{wrapped, plain} {
 						// Start at a full second, and after the pause that follows a declined command.
-						time.Sleep(time.Until(time.Now().Add(2 * time.Second).Truncate(time.Second)))
+						synctest.Sleep(time.Until(time.Now().Add(2 * time.Second).Truncate(time.Second)))
 						r.direct().do("FUNCTION FLUSH", "+OK")
 						replies[i] = fronttest.Redis(addr, "", false)(t, &c)
 					}
@@ -159,7 +159,7 @@ func TestLostPopGoesToTheLeader(t *testing.T) {
 		worker, before := r.dial("RPUSH q a b c"), r.forwarded()
 		r.delay.Store(int64(100 * time.Millisecond))
 		worker.do("BLPOP q 0")
-		time.Sleep(50 * time.Millisecond)
+		synctest.Sleep(50 * time.Millisecond)
 		r.direct().do("LPOP q", "a")
 		if worker.do("LRANGE q 0 -1", "q b", "c"); r.forwarded() != before+1 {
 			t.Errorf("%d requests were forwarded, want 1", r.forwarded()-before)
@@ -202,7 +202,7 @@ func TestReplyOutlivesTheLeader(t *testing.T) {
 			r.armed.Store(true)
 			c.do("LPOP q")
 			synctest.Wait()
-			time.Sleep(100 * time.Millisecond)
+			synctest.Sleep(100 * time.Millisecond)
 			r.direct().do("LLEN q", ":1")
 			if stopped == "leader" {
 				r.cluster.Leader().Stop()
@@ -230,9 +230,9 @@ func TestLateRequestIsNotExecuted(t *testing.T) {
 			r.delay.Store(int64(c.delay))
 			n := r.entries(func() {
 				worker.do("BLPOP q 0")
-				time.Sleep(100 * time.Millisecond)
+				synctest.Sleep(100 * time.Millisecond)
 				worker.Close()
-				time.Sleep(c.delay)
+				synctest.Sleep(c.delay)
 			})
 			if r.direct().do("LRANGE q 0 -1", "b"); n != c.entries || r.delay.Load() != 0 {
 				t.Errorf("got %d log entries, want %d; the delay is still %d", n, c.entries, r.delay.Load())

@@ -77,20 +77,22 @@ func FuzzCommands(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, in []byte, piece uint8) {
-		if len(in) > 2000 {
-			t.Skip() // For very long lines, the reply legitimately depends on the chunk size.
-		}
-		whole := runInput(t, in, len(in)+1)
-		for rest := whole; len(rest) > 0; {
-			if rest = skipReply(rest); rest == nil {
-				t.Fatalf("input %q got the malformed reply %q", in, whole)
+		testutil.SerialBubble(t, func(t *testing.T) {
+			if len(in) > 2000 {
+				t.Skip() // For very long lines, the reply legitimately depends on the chunk size.
 			}
-		}
-		if nondeterministic.Match(in) {
-			return // Replies with statistics, times or random elements differ between runs.
-		}
-		if pieces := runInput(t, in, int(piece)+1); !bytes.Equal(whole, pieces) {
-			t.Errorf("%q\nin pieces of %d:\n%q\nwhole:\n%q", in, int(piece)+1, pieces, whole)
-		}
+			whole := runInput(t, in, len(in)+1)
+			for rest := whole; len(rest) > 0; {
+				if rest = skipReply(rest); rest == nil {
+					t.Fatalf("input %q got the malformed reply %q", in, whole)
+				}
+			}
+			if nondeterministic.Match(in) {
+				return // Replies with statistics, times or random elements differ between runs.
+			}
+			if pieces := runInput(t, in, int(piece)+1); !bytes.Equal(whole, pieces) {
+				t.Errorf("%q\nin pieces of %d:\n%q\nwhole:\n%q", in, int(piece)+1, pieces, whole)
+			}
+		})
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"runtime"
 	"slices"
@@ -24,29 +25,25 @@ import (
 // TestDeclaredLengths checks that an argument with an oversized declared length is rejected before its data arrives.
 // The data must be discarded without being buffered, and the connection must stay usable.
 func TestDeclaredLengths(t *testing.T) {
-	_, addr := start(t, resp.Config{})
-	chunk := bytes.Repeat([]byte("x"), 1<<20)
-	p := fronttest.Dial(t, addr)
-	if n := fronttest.Allocated(func() {
-		p.Send("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$67108864\r\n")
-		p.Want("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
-		for range 64 {
-			_, err := p.Write(chunk)
-			testutil.OK(t, err)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		_, addr := start(t, resp.Config{})
+		chunk := bytes.Repeat([]byte("x"), 1<<16)
+		p := fronttest.Dial(t, addr)
+		if n := fronttest.Allocated(func() {
+			p.Send("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$67108864\r\n")
+			p.Want("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
+			testutil.OK(t, p.Stream(chunk, 1024))
+			p.Send("\r\nGET a\r\n")
+			p.Want("$-1\r\n")
+		}); n > 8<<20 {
+			t.Errorf("discarding 64 MiB allocated %d bytes, want at most 8 MiB", n)
 		}
-		p.Send("\r\nGET a\r\n")
-		p.Want("$-1\r\n")
-	}); n > 8<<20 {
-		t.Errorf("discarding 64 MiB allocated %d bytes, want at most 8 MiB", n)
-	}
+	})
 }
 
 // TestMalformedInputClosesConnection checks that the server closes a connection that sends an unterminated command or
 // another protocol, and allocates little memory for it.
 func TestMalformedInputClosesConnection(t *testing.T) {
-	s, addr := start(t, resp.Config{})
-	other := fronttest.Dial(t, addr)
-	broken := uint64(0)
 	for _, c := range []struct{ name, first, more, answer string }{
 		{"line", "", "x", "-ERR Protocol error: too big inline request\r\n"},
 		{"spaces", "", " ", "-ERR Protocol error: too big inline request\r\n"},
@@ -61,34 +58,32 @@ func TestMalformedInputClosesConnection(t *testing.T) {
 			"-ERR wrong number of arguments for 'get' command\r\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			broken++
-			p := fronttest.Dial(t, addr)
-			p.Send(c.first + c.more)
-			chunk := bytes.Repeat([]byte(c.more), 1<<12)
-			if n := fronttest.Allocated(func() {
-				var err error
-				for err == nil {
-					_, err = p.Write(chunk)
+			testutil.SerialBubble(t, func(t *testing.T) {
+				s, addr := start(t, resp.Config{})
+				p, other := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
+				p.Send(c.first + c.more)
+				chunk := bytes.Repeat([]byte(c.more), 1<<12)
+				if n := fronttest.Allocated(func() {
+					if err := p.Stream(chunk, math.MaxInt); errors.Is(err, os.ErrDeadlineExceeded) {
+						t.Error("the connection is still open")
+					}
+				}); n > 4<<20 {
+					t.Errorf("used too much memory: %d bytes", n)
 				}
-				if errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Error("the connection is still open")
-				}
-			}); n > 4<<20 {
-				t.Errorf("used too much memory: %d bytes", n)
-			}
-			if got := make([]byte, len(c.answer)+1); c.answer != "" {
-				if n, _ := p.Read(got); string(got[:n]) != c.answer {
+				if got := make([]byte, len(c.answer)+1); c.answer != "" {
+					if n, _ := p.Read(got); string(got[:n]) != c.answer {
+						t.Errorf("unexpected reply %q", got[:n])
+					}
+				} else if n, err := p.Read(got); n > 0 || err == nil {
 					t.Errorf("unexpected reply %q", got[:n])
 				}
-			} else if n, err := p.Read(got); n > 0 || err == nil {
-				t.Errorf("unexpected reply %q", got[:n])
-			}
-			other.Send("EXISTS a\r\n")
-			other.Want(":0\r\n")
+				other.Send("EXISTS a\r\n")
+				other.Want(":0\r\n")
+				if n := s.Stats().Broken; n != 1 {
+					t.Errorf("%d connections were closed as broken, want 1", n)
+				}
+			})
 		})
-	}
-	if n := s.Stats().Broken; n != broken {
-		t.Errorf("%d of %d connections were closed as broken", n, broken)
 	}
 }
 
@@ -116,13 +111,15 @@ func TestTooManyArguments(t *testing.T) {
 // TestLongCommand checks that a command is rejected if its arguments together exceed 4 MiB, although each is within the
 // limit.
 func TestLongCommand(t *testing.T) {
-	_, addr := start(t, resp.Config{})
-	p := fronttest.Dial(t, addr)
-	value := strings.Repeat("x", 1<<20)
-	p.Send(command("MSET", "a", value, "b", value, "c", value, "d", value, "e", "") + "EXISTS a b\r\n")
-	p.Want("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n:0\r\n")
-	p.Send(command("MSET", "a", value, "b", value, "c", value) + "EXISTS a b c\r\n")
-	p.Want("+OK\r\n:3\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		_, addr := start(t, resp.Config{})
+		p := fronttest.Dial(t, addr)
+		value := strings.Repeat("x", 1<<20)
+		p.Send(command("MSET", "a", value, "b", value, "c", value, "d", value, "e", "") + "EXISTS a b\r\n")
+		p.Want("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n:0\r\n")
+		p.Send(command("MSET", "a", value, "b", value, "c", value) + "EXISTS a b c\r\n")
+		p.Want("+OK\r\n:3\r\n")
+	})
 }
 
 // TestLargeTransaction checks that a transaction is discarded if its queued commands exceed the size limit, and that
@@ -191,12 +188,14 @@ func TestLargeReplies(t *testing.T) {
 // TestLargeRepliesWithLittleMemory checks that a server with a small output buffer limit rejects a reply that does not
 // fit, and keeps the connection open.
 func TestLargeRepliesWithLittleMemory(t *testing.T) {
-	_, addr := start(t, resp.Config{Limits: resp.Limits{MaxUntaken: 8 << 20}})
-	p := fronttest.Dial(t, addr)
-	p.Send(command("SET", "a", strings.Repeat("x", 1<<20)))
-	p.Want("+OK\r\n")
-	p.Send("MGET" + strings.Repeat(" a", 20) + "\r\nPING\r\n")
-	p.Want("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n+PONG\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		_, addr := start(t, resp.Config{Limits: resp.Limits{MaxUntaken: 8 << 20}})
+		p := fronttest.Dial(t, addr)
+		p.Send(command("SET", "a", strings.Repeat("x", 1<<20)))
+		p.Want("+OK\r\n")
+		p.Send("MGET" + strings.Repeat(" a", 20) + "\r\nPING\r\n")
+		p.Want("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n+PONG\r\n")
+	})
 }
 
 // TestLargeRepliesReadLate checks that a client that pipelines many large reads, and is slow to read the replies,
@@ -344,20 +343,23 @@ func TestLostValuesInTransaction(t *testing.T) {
 
 // TestExtremeExponents checks that INCRBYFLOAT cheaply rejects short numbers with huge exponents, such as 1e600000000.
 func TestExtremeExponents(t *testing.T) {
-	_, addr := start(t, resp.Config{})
-	p := fronttest.Dial(t, addr)
-	for _, number := range []string{"1e-600000000", "1p-2000000000", "1e-5000", "1e600000000"} {
-		if n := fronttest.Allocated(func() {
-			p.Send("DEL new\r\nINCRBYFLOAT new " + number + "\r\nSET old 1\r\nINCRBYFLOAT old " + number + "\r\n")
-			p.Want(":0\r\n-ERR value is not a valid float\r\n+OK\r\n-ERR value is not a valid float\r\n")
-		}); n > 1<<20 {
-			t.Errorf("%s took %d bytes of memory", number, n)
+	testutil.SerialBubble(t, func(t *testing.T) {
+		_, addr := start(t, resp.Config{})
+		p := fronttest.Dial(t, addr)
+		for _, number := range []string{"1e-600000000", "1p-2000000000", "1e-5000", "1e600000000"} {
+			if n := fronttest.Allocated(func() {
+				p.Send("DEL new\r\nINCRBYFLOAT new " + number + "\r\nSET old 1\r\nINCRBYFLOAT old " + number + "\r\n")
+				p.Want(":0\r\n-ERR value is not a valid float\r\n+OK\r\n-ERR value is not a valid float\r\n")
+			}); n > 1<<20 {
+				t.Errorf("%s took %d bytes of memory", number, n)
+			}
 		}
-	}
+	})
 }
 
 // TestIdle checks that 10,000 idle connections do not hinder an active connection.
 func TestIdle(t *testing.T) {
+	testutil.Large(t)
 	fronttest.Idle(t, func(maxConns int) (string, func() uint64) {
 		s, addr := start(t, resp.Config{Limits: resp.Limits{MaxConns: maxConns}})
 		return addr, func() uint64 { return s.Stats().Refused }

@@ -22,34 +22,36 @@ func longCommand(name, first, last string) string {
 }
 
 func TestLongDelete(t *testing.T) {
-	const tooLong = "-LIMIT a command has up to 65536 arguments and 4 MiB here"
-	var log testutil.Buffer
-	_, addr := start(t, resp.Config{Password: "pw", Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	stranger := fronttest.Dial(t, addr)
-	stranger.Send("*70000\r\n$3\r\nDEL\r\n")
-	stranger.Want("-ERR Protocol error: unauthenticated multibulk length\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		const tooLong = "-LIMIT a command has up to 65536 arguments and 4 MiB here"
+		var log testutil.Buffer
+		_, addr := start(t, resp.Config{Password: "pw", Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		stranger := fronttest.Dial(t, addr)
+		stranger.Send("*70000\r\n$3\r\nDEL\r\n")
+		stranger.Want("-ERR Protocol error: unauthenticated multibulk length\r\n")
 
-	c := dialPush(t, addr, "AUTH pw", "SELECT 1", "MSET a 1 b 1 c 1")
-	c.Send("MULTI\r\n" + longCommand("DEL", "a", "b"))
-	c.do("exec", "+OK", "+QUEUED", tooLong)
-	c.Send(longCommand("MGET", "a", "b") + longCommand("secret", "a", "b"))
-	c.do("", tooLong, tooLong)
-	for _, size := range []int{wire.MaxWideKey, wire.MaxLongValue} {
-		c.Send(longCommand("UNLINK", "a", strings.Repeat("k", size+1)))
-		if got := c.next(); !strings.HasPrefix(got, "-LIMIT") {
-			t.Errorf("got %q for a key of over %d bytes, want LIMIT", got, size)
+		c := dialPush(t, addr, "AUTH pw", "SELECT 1", "MSET a 1 b 1 c 1")
+		c.Send("MULTI\r\n" + longCommand("DEL", "a", "b"))
+		c.do("exec", "+OK", "+QUEUED", tooLong)
+		c.Send(longCommand("MGET", "a", "b") + longCommand("secret", "a", "b"))
+		c.do("", tooLong, tooLong)
+		for _, size := range []int{wire.MaxWideKey, wire.MaxLongValue} {
+			c.Send(longCommand("UNLINK", "a", strings.Repeat("k", size+1)))
+			if got := c.next(); !strings.HasPrefix(got, "-LIMIT") {
+				t.Errorf("got %q for a key of over %d bytes, want LIMIT", got, size)
+			}
 		}
-	}
-	c.Send(longCommand("unlink", "a", "b"))
-	c.do("KEYS *", ":2", "c")
-	c.Send("CLIENT REPLY SKIP\r\n" + longCommand("DEL", "a", "c"))
-	c.do("DBSIZE", ":0")
+		c.Send(longCommand("unlink", "a", "b"))
+		c.do("KEYS *", ":2", "c")
+		c.Send("CLIENT REPLY SKIP\r\n" + longCommand("DEL", "a", "c"))
+		c.do("DBSIZE", ":0")
 
-	for _, name := range []string{"del", "mget", "unknown", "unlink"} {
-		if !strings.Contains(log.String(), "code=LIMIT command="+name+" ") {
-			t.Errorf("the log does not name %s", name)
+		for _, name := range []string{"del", "mget", "unknown", "unlink"} {
+			if !strings.Contains(log.String(), "code=LIMIT command="+name+" ") {
+				t.Errorf("the log does not name %s", name)
+			}
 		}
-	}
+	})
 }
 
 func TestLongDeleteReturnsItsMemory(t *testing.T) {

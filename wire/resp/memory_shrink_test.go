@@ -1,6 +1,8 @@
 package resp_test
 
 import (
+	"bytes"
+	"fmt"
 	"runtime"
 	"strings"
 	"testing"
@@ -36,43 +38,51 @@ func serveOnFullNode(t *testing.T) (*budget.Budget, string) {
 }
 
 func TestFullNodeAdmitsTheLargestCommand(t *testing.T) {
-	b, addr := serveOnFullNode(t)
-	subscriber, c := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
-	limit := b.Requests.Limit()
-	subscriber.Send("SUBSCRIBE a\r\n")
-	subscriber.Want("*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
-	if free := b.Requests.Limit() - b.Requests.Used(); free != limit || b.Requests.Used() == 0 {
-		t.Errorf("a subscription leaves %d bytes to commands, want all %d", free, limit)
-	}
-	c.Send(command("SET", "page", strings.Repeat("x", largestValue)))
-	c.Want("+OK\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		b, addr := serveOnFullNode(t)
+		subscriber, c := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
+		limit := b.Requests.Limit()
+		subscriber.Send("SUBSCRIBE a\r\n")
+		subscriber.Want("*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
+		if free := b.Requests.Limit() - b.Requests.Used(); free != limit || b.Requests.Used() == 0 {
+			t.Errorf("a subscription leaves %d bytes to commands, want all %d", free, limit)
+		}
+		c.Send(command("SET", "page", strings.Repeat("x", largestValue)))
+		c.Want("+OK\r\n")
+	})
 }
 
 func TestReadBuffersShrinkWithTheBudget(t *testing.T) {
-	b, addr := serveOnFullNode(t)
-	c := fronttest.Dial(t, addr)
-	c.Send(command("SET", "page", strings.Repeat("x", 1<<20))[:1<<19])
-	testutil.Eventually(t, "the connection borrows from the budget", func() bool { return b.Input.Used() > 0 })
+	testutil.Bubble(t, func(t *testing.T) {
+		b, addr := serveOnFullNode(t)
+		c := fronttest.Dial(t, addr)
+		c.Send(command("SET", "page", strings.Repeat("x", 1<<20))[:1<<19])
+		testutil.Eventually(t, "the connection borrows from the budget", func() bool { return b.Input.Used() > 0 })
+	})
 }
 
 func TestIdleConnectionsKeepNoLargeBuffers(t *testing.T) {
-	const connections, valueBytes = 16, 1 << 20
-	_, addr := serveOnFullNode(t)
-	liveBytes := func() int64 {
-		runtime.GC()
-		runtime.GC() // The second collection empties the pools of buffers.
-		var stats runtime.MemStats
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
-	}
-	set := command("SET", "page", strings.Repeat("x", valueBytes))
-	before := liveBytes()
-	for range connections {
-		c := fronttest.Dial(t, addr)
-		c.Send(set)
-		c.Want("+OK\r\n")
-	}
-	if growth := liveBytes() - before; growth > connections*valueBytes {
-		t.Errorf("%d idle connections keep %d bytes", connections, growth)
-	}
+	testutil.SerialBubble(t, func(t *testing.T) {
+		const connections, valueBytes = 16, 1 << 20
+		_, addr := serveOnFullNode(t)
+		liveBytes := func() int64 {
+			runtime.GC()
+			runtime.GC() // The second collection empties the pools of buffers.
+			var stats runtime.MemStats
+			runtime.ReadMemStats(&stats)
+			return int64(stats.HeapAlloc)
+		}
+		chunk := bytes.Repeat([]byte("x"), valueBytes/64)
+		before := liveBytes()
+		for range connections {
+			c := fronttest.Dial(t, addr)
+			c.Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$4\r\npage\r\n$%d\r\n", valueBytes))
+			testutil.OK(t, c.Stream(chunk, 64))
+			c.Send("\r\n")
+			c.Want("+OK\r\n")
+		}
+		if growth := liveBytes() - before; growth > connections*valueBytes {
+			t.Errorf("%d idle connections keep %d bytes", connections, growth)
+		}
+	})
 }

@@ -17,24 +17,17 @@ import (
 // withBudget runs test once for each kind of store, against a server with an 8 MiB memory budget. It then checks that
 // all memory has been returned to the budget.
 func withBudget(t *testing.T, limits resp.Limits, test func(t *testing.T, b *budget.Budget, addr string)) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	for name, records := range fronttest.Wrap(m) {
-		t.Run(fmt.Sprint(name), func(t *testing.T) {
-			limits.RequestTimeout = testutil.Timeout
-			s, err := resp.New(resp.Config{Store: records, AllowFlush: true, Limits: limits})
-			testutil.OK(t, err)
-			b := budget.New(8 << 20)
-			serve.Of(s).SetBudget(b)
-			l := testutil.Listen(t, "unix")
-			testutil.Serve(t, l, s)
-			c := fronttest.Dial(t, l.Addr().String())
-			c.Send("FLUSHALL\r\n")
-			c.Want("+OK\r\n")
-			test(t, b, l.Addr().String())
-			testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
-		})
-	}
+	fronttest.EachKind(t, func(t *testing.T, records store.Records) {
+		limits.RequestTimeout = testutil.Timeout
+		s, err := resp.New(resp.Config{Store: records, AllowFlush: true, Limits: limits})
+		testutil.OK(t, err)
+		b := budget.New(8 << 20)
+		serve.Of(s).SetBudget(b)
+		l := testutil.Listen(t, "unix")
+		testutil.Serve(t, l, s)
+		test(t, b, l.Addr().String())
+		testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
+	})
 }
 
 // exhaust takes all the memory in pool p, and returns a function that releases it.
@@ -80,30 +73,32 @@ func TestLargeCommandsWaitForMemory(t *testing.T) {
 // TestMemoryIsTakenBeforeReading checks that a value known to be large is not read from the store until memory is
 // available for it.
 func TestMemoryIsTakenBeforeReading(t *testing.T) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	records := &copyingStore{Records: m}
-	s, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
-	testutil.OK(t, err)
-	b := budget.New(8 << 20)
-	serve.Of(s).SetBudget(b)
-	l := testutil.Listen(t, "unix")
-	testutil.Serve(t, l, s)
-	c := fronttest.Dial(t, l.Addr().String())
-	c.Send(command("SET", "a", strings.Repeat("x", 200_000)))
-	c.Want("+OK\r\n")
-	for _, test := range [][2]string{
-		{"STRLEN a", ":200000\r\n"}, {"BITFIELD_RO a GET u8 0", "*1\r\n:120\r\n"}, {"APPEND a x", ":200001\r\n"},
-	} {
-		release, loads := exhaust(t, b.Work), records.loads.Load()
-		c.Send(test[0] + "\r\n")
-		testutil.Eventually(t, "the command waits", func() bool { return b.Work.Waiting() == 1 })
-		if records.loads.Load() != loads {
-			t.Errorf("%s read the value before memory was available", test[0])
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		records := &copyingStore{Records: m}
+		s, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
+		testutil.OK(t, err)
+		b := budget.New(8 << 20)
+		serve.Of(s).SetBudget(b)
+		l := testutil.Listen(t, "unix")
+		testutil.Serve(t, l, s)
+		c := fronttest.Dial(t, l.Addr().String())
+		c.Send(command("SET", "a", strings.Repeat("x", 200_000)))
+		c.Want("+OK\r\n")
+		for _, test := range [][2]string{
+			{"STRLEN a", ":200000\r\n"}, {"BITFIELD_RO a GET u8 0", "*1\r\n:120\r\n"}, {"APPEND a x", ":200001\r\n"},
+		} {
+			release, loads := exhaust(t, b.Work), records.loads.Load()
+			c.Send(test[0] + "\r\n")
+			testutil.Eventually(t, "the command waits", func() bool { return b.Work.Waiting() == 1 })
+			if records.loads.Load() != loads {
+				t.Errorf("%s read the value before memory was available", test[0])
+			}
+			release()
+			c.Want(test[1])
 		}
-		release()
-		c.Want(test[1])
-	}
+	})
 }
 
 // TestCommandsBeyondTheBudget checks that a command that needs more memory than the whole budget is rejected and
@@ -175,30 +170,33 @@ func TestBudgetExtendsConnectionLimits(t *testing.T) {
 // TestRefusalWithoutMemory checks that a command that times out waiting for any of the memory pools is rejected, and
 // that the connection stays usable.
 func TestRefusalWithoutMemory(t *testing.T) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	s, err := resp.New(resp.Config{Store: m, Limits: resp.Limits{MaxHeld: 100_000, RequestTimeout: time.Millisecond}})
-	testutil.OK(t, err)
-	b := budget.New(64 << 20)
-	serve.Of(s).SetBudget(b)
-	l := testutil.Listen(t, "unix")
-	testutil.Serve(t, l, s)
-	c := fronttest.Dial(t, l.Addr().String())
-	value := strings.Repeat("x", 400_000)
-	for pool, send := range map[*budget.Pool]string{
-		b.Input: command("MSET", "a", "1", "b", value, "c", "2"), b.Requests: command("SET", "a", value),
-		b.Work: command("ECHO", value),
-	} {
-		testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
-		release := exhaust(t, pool)
-		c.Send(send + "PING\r\n")
-		c.Want("-OVERLOADED too many large commands are under way: try again, or with fewer keys at a time\r\n" +
-			"+PONG\r\n")
-		release()
-	}
-	if m.Len() != 0 {
-		t.Errorf("got %d stored records, want 0", m.Len())
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		s, err := resp.New(resp.Config{Store: m, Limits: resp.Limits{MaxHeld: 100_000,
+			RequestTimeout: time.Millisecond}})
+		testutil.OK(t, err)
+		b := budget.New(64 << 20)
+		serve.Of(s).SetBudget(b)
+		l := testutil.Listen(t, "unix")
+		testutil.Serve(t, l, s)
+		c := fronttest.Dial(t, l.Addr().String())
+		value := strings.Repeat("x", 400_000)
+		for pool, send := range map[*budget.Pool]string{
+			b.Input: command("MSET", "a", "1", "b", value, "c", "2"), b.Requests: command("SET", "a", value),
+			b.Work: command("ECHO", value),
+		} {
+			testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
+			release := exhaust(t, pool)
+			c.Send(send + "PING\r\n")
+			c.Want("-OVERLOADED too many large commands are under way: try again, or with fewer keys at a time\r\n" +
+				"+PONG\r\n")
+			release()
+		}
+		if m.Len() != 0 {
+			t.Errorf("got %d stored records, want 0", m.Len())
+		}
+	})
 }
 
 // TestWatchedKeysAreChargedOnce checks that only distinct keys can use up the memory for watched keys.

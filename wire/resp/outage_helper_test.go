@@ -52,8 +52,11 @@ const forwardingProxy, forwardingFollower = "forwarding proxy", "forwarding foll
 func onEveryServer(t *testing.T, test func(*testing.T, *outageRig), configure ...func(*resp.Config)) {
 	for _, where := range []string{"proxy", forwardingProxy, "leader", "follower"} {
 		testutil.RunBubble(t, where, func(t *testing.T) {
-			if !strings.HasSuffix(where, "proxy") && testing.Short() {
-				t.Skip("simulating the elections is slow")
+			switch where {
+			case forwardingProxy:
+				testutil.LargeButRaced(t)
+			case "leader", "follower":
+				testutil.Large(t) // Simulating the elections is slow.
 			}
 			test(t, newOutageRig(t, where, configure...))
 		})

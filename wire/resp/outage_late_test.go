@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -55,14 +54,14 @@ func TestNothingStartsAfterClientHasGone(t *testing.T) {
 		for i, c := range clients {
 			c.sendAll(pipelines[i])
 		}
-		time.Sleep(shortOutage)
+		synctest.Sleep(shortOutage)
 		for _, c := range clients {
 			c.do("GET n")
 			c.Close()
 		}
 		synctest.Wait()
 		r.endAfter(0)
-		time.Sleep(shortOutage)
+		synctest.Sleep(shortOutage)
 		r.dial().do("EXISTS n", ":0")
 	})
 }
@@ -91,7 +90,7 @@ func TestBacklogSharesCommits(t *testing.T) {
 		down.Store(true)
 		for range jobs {
 			for i, c := range clients {
-				time.Sleep(100 * time.Millisecond)
+				synctest.Sleep(100 * time.Millisecond)
 				c.do(fmt.Sprint("RPUSH list", i, " job"))
 			}
 		}
@@ -121,7 +120,7 @@ func TestHotKeyRecovers(t *testing.T) {
 		testutil.OK(t, err)
 		connect, clients := fronttest.Host(t, srv), make([]pushClient, 300)
 		for i := range clients {
-			time.Sleep(3 * time.Millisecond)
+			synctest.Sleep(3 * time.Millisecond)
 			clients[i] = pushClient{connect()}
 			clients[i].do("INCR hot")
 		}
@@ -141,18 +140,19 @@ func (s impatient) Read(ctx context.Context, names []store.Name, how store.How) 
 
 // TestInputOutlivesItsClient sends several transactions and a long pipeline, and closes before any reply is written.
 func TestInputOutlivesItsClient(t *testing.T) {
-	s := fronttest.NewRemote(t)
-	srv, err := resp.New(resp.Config{Store: s, QueueWait: time.Hour})
-	testutil.OK(t, err)
-	l := testutil.Listen(t, "unix")
-	c, err := net.Dial("unix", l.Addr().String())
-	testutil.OK(t, err)
-	_, err = io.WriteString(c, strings.Repeat("MULTI\r\nINCR n\r\nEXEC\r\n", 3)+strings.Repeat("INCR n\r\n", 700))
-	testutil.OK(t, errors.Join(err, c.Close()))
-	testutil.Serve(t, l, srv)
-	testutil.Eventually(t, "every command is executed", func() bool {
-		r, _ := s.Load(t.Context(), []byte("n"), true)
-		return string(r.Value) == "703"
+	fronttest.AlsoOnSockets(t, func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		srv, err := resp.New(resp.Config{Store: s, QueueWait: time.Hour})
+		testutil.OK(t, err)
+		l := testutil.Listen(t, "unix")
+		c := testutil.Dial(t, "unix", l.Addr().String())
+		_, err = io.WriteString(c, strings.Repeat("MULTI\r\nINCR n\r\nEXEC\r\n", 3)+strings.Repeat("INCR n\r\n", 700))
+		testutil.OK(t, errors.Join(err, c.Close()))
+		testutil.Serve(t, l, srv)
+		testutil.Eventually(t, "every command is executed", func() bool {
+			r, _ := s.Load(t.Context(), []byte("n"), true)
+			return string(r.Value) == "703"
+		})
 	})
 }
 
@@ -177,6 +177,7 @@ func TestWaitingCommandSeesItsOwnTime(t *testing.T) {
 
 // TestLateCommitIsCorrected holds back the response to a commit that the cluster has applied.
 func TestLateCommitIsCorrected(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newOutageRig(t, "proxy")
 		c := r.dial("XADD x 1-1 f v", "XGROUP CREATE x g 0", "SET lt v EX 1000")
@@ -289,7 +290,7 @@ func TestRefusedWriteFailsItsFollowers(t *testing.T) {
 		c := r.dial()
 		r.beginAndNotice()
 		c.sendAll("KEYS *;SET order v")
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		c.do("SET announced v")
 		c.wantSoon(storeFailed + notExecuted)
 		r.down.Store(false)

@@ -107,6 +107,7 @@ func refusals(s *resp.Server) map[string]uint64 {
 // TestSharedConnectionInOutage checks a connection that carries both sessions and jobs, as in Node.js. Replies are sent
 // in order, so the jobs must not keep the sessions waiting.
 func TestSharedConnectionInOutage(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, c := range []struct{ job, queued string }{
 		{"LPUSH l a", ""},
 		{"MULTI;LPUSH l a;EXEC", "+OK\r\n+QUEUED\r\n"},
@@ -116,7 +117,7 @@ func TestSharedConnectionInOutage(t *testing.T) {
 			r.beginAndNotice()
 			shared.sendAll(c.job)
 			shared.wantSoon(c.queued)
-			time.Sleep(shortOutage)
+			synctest.Sleep(shortOutage)
 			shared.do("SET session v")
 			shared.wantSoon(loading + loading)
 			r.endAfter(0)
@@ -144,7 +145,7 @@ func TestRepeatedCommandIsExecuted(t *testing.T) {
 		impatient, other := r.dial("SET page old"), r.dial("GET page")
 		r.armed.Store(true)
 		impatient.do("GETDEL page")
-		time.Sleep(shortOutage / 2)
+		synctest.Sleep(shortOutage / 2)
 		impatient.Close()
 		synctest.Wait()
 		other.do("GETDEL page")
@@ -164,7 +165,7 @@ func TestWorkerIsForgotten(t *testing.T) {
 		pushClient{connect()}.prepare("BLPOP none 0.01").Close()
 		down.Store(true)
 		for _, waits := range []bool{true, false} {
-			time.Sleep(3 * time.Minute)
+			synctest.Sleep(3 * time.Minute)
 			c := pushClient{connect()}
 			c.do("HGET session data")
 			if got, replied := c.repliesWithin(3 * time.Second); replied == waits {

@@ -44,11 +44,12 @@ func TestPopOutlastsOutage(t *testing.T) {
 // TestSharedPopOutlastsOutage checks blocked clients that are served in one commit, in an outage that is longer than
 // the wait of ordinary commands.
 func TestSharedPopOutlastsOutage(t *testing.T) {
+	testutil.LargeButRaced(t)
 	onEveryServer(t, func(t *testing.T, r *outageRig) {
 		first, second := r.dial("DEL q"), r.dial()
 		for _, worker := range []pushClient{first, second} {
 			worker.do("BLPOP q 5")
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		r.armed.Store(true)
 		r.direct().do("RPUSH q a b", ":2")
@@ -80,10 +81,10 @@ func TestPopIsPutBack(t *testing.T) {
 			before := observer.next()
 			r.armed.Store(true)
 			worker.do(c.pop)
-			time.Sleep(shortOutage / 2)
+			synctest.Sleep(shortOutage / 2)
 			worker.Close()
 			r.endAfter(shortOutage / 2)
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			observer.do(read, before)
 		}
 	})
@@ -100,7 +101,7 @@ func TestPopAfterClientSessionExpires(t *testing.T) {
 		r.armed.Store(true)
 		worker.do("BLPOP q 0")
 		for range 11 * 12 { // Client sessions expire only while the Raft log grows.
-			time.Sleep(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 			other.do("SET k v", "+OK")
 		}
 		r.endAfter(0)
@@ -119,7 +120,7 @@ func TestCommandsWaitInOrder(t *testing.T) {
 		synctest.Wait()
 		testutil.Eventually(t, "the outage has begun", r.down.Load)
 		blind.do("SET s v NX")
-		time.Sleep(shortOutage)
+		synctest.Sleep(shortOutage)
 		inDoubt.Send("PING\r\nRPUSH l c\r\nLRANGE l 0 -1\r\n")
 		late.Send("GET m\r\nINCR m\r\nMULTI\r\nINCR m\r\nSELECT 1\r\nINCR m\r\nEXEC\r\n")
 		r.endAfter(time.Second)
@@ -187,11 +188,11 @@ func TestEndOfWait(t *testing.T) {
 			inDoubt, unsent, subscriber := r.dial("DEL l"), r.dial("DEL n"), r.dial()
 			r.armed.Store(true)
 			inDoubt.do("RPUSH l a")
-			time.Sleep(shortOutage)
+			synctest.Sleep(shortOutage)
 			inDoubt.do("INCR n")
 			unsent.Send("ECHO before\r\nINCR n\r\nECHO after\r\nINCR n\r\n")
 			subscriber.do("SUBSCRIBE c")
-			if time.Sleep(time.Second); stop {
+			if synctest.Sleep(time.Second); stop {
 				testutil.OK(t, r.server.Shutdown(t.Context()))
 			}
 			inDoubt.Want(outcomeUnknown + loading)
@@ -218,7 +219,7 @@ func TestClosingEndsWait(t *testing.T) {
 		c := r.dial("DEL n")
 		r.beginAndNotice()
 		c.do("INCR n")
-		time.Sleep(shortOutage)
+		synctest.Sleep(shortOutage)
 		r.dial("CLIENT KILL TYPE normal")
 		r.endAfter(shortOutage / 2)
 		c.wantEnd("")

@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/monitoring/inspect"
@@ -30,7 +31,7 @@ func TestAbandonedStagedPagesExpire(t *testing.T) {
 		if storedPages() == 0 {
 			t.Fatal("no pages were staged")
 		}
-		time.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		if n := storedPages(); n > 0 {
 			t.Errorf("%d staged pages are left", n)
 		}

@@ -18,6 +18,7 @@ import (
 // TestTransactionReadsPagesTogether runs one command per element of a large collection, in a transaction, at a
 // server that has no pages in its cache. Each element is so large that it has its own page.
 func TestTransactionReadsPagesTogether(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const elements, maxRoundTrips = 200, 90
 	padding := strings.Repeat("x", 1000)
 	// In these templates, # stands for the number of an element, and ~ for the padding.

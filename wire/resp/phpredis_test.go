@@ -70,7 +70,7 @@ func onEachTransactionFailure(t *testing.T, test failureTest) {
 			f := startFailing(t, resp.Config{MaxValue: 100})
 			f.store.Before = c.before
 			test(t, f, []string{command("SET", "b", c.value), command("SET", "a", "1")}, c.reply)
-			time.Sleep(time.Minute) // A commit that has timed out must end within the bubble.
+			synctest.Sleep(time.Minute) // A commit that has timed out must end within the bubble.
 		})
 	}
 }
@@ -139,11 +139,11 @@ func TestExecFailsPlainlyForOthers(t *testing.T) {
 			c := pushClient{f.dial()}.prepare(other.setup).Client
 			c.Send(command("MULTI") + commands[0] + commands[1] + other.exec)
 			c.Want(okReply + queuedReply + queuedReply + failure)
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			sendStepwise(c, commands)
 			c.Send(other.exec)
 			c.Want(failure)
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 		}
 	})
 }
@@ -251,7 +251,7 @@ func TestWaitEndsBeforePHPTimeout(t *testing.T) {
 			}
 			php := pushClient{f.dial()}.prepare("BLPOP jobs 0.01")
 			other := pushClient{f.dial()}.prepare("BLPOP jobs 0.01")
-			time.Sleep(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 			php.Send(command("LLEN", "jobs"))
 			other.Send(command("llen", "jobs"))
 			php.Want(loading)

@@ -118,7 +118,7 @@ func TestFeedOutage(t *testing.T) {
 		for range 3 {
 			s.feed.down.Store(true)
 			pub.do("PUBLISH c late", ":1")
-			time.Sleep(25 * time.Second)
+			synctest.Sleep(25 * time.Second)
 			s.feed.down.Store(false)
 			sub.do("", "message c late")
 		}
@@ -133,7 +133,7 @@ func TestFailedFeedInvalidatesCaches(t *testing.T) {
 		s := startPushServer(t, resp.Limits{})
 		c := s.dial("HELLO 3", "CLIENT TRACKING ON", "GET k")
 		s.feed.down.Store(true)
-		time.Sleep(codec.MaxWatchWait + 100*time.Millisecond)
+		synctest.Sleep(codec.MaxWatchWait + 100*time.Millisecond)
 		s.feed.down.Store(false)
 		c.do("PING", "invalidate _", "+PONG")
 	})
@@ -145,7 +145,7 @@ func TestSubscribersAreNotIdle(t *testing.T) {
 		idle, sub, target := s.dial("PING"), s.dial("SUBSCRIBE c"), s.dial("HELLO 3")
 		target.Send(command("CLIENT", "ID"))
 		s.dial("HELLO 3", "SUBSCRIBE other", "CLIENT TRACKING ON REDIRECT "+target.next()[1:], "GET k")
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		idle.wantEnd("")
 		s.dial("PUBLISH c m", "SET k v")
 		target.do("", "invalidate k")
@@ -236,7 +236,7 @@ func TestSubscriptionLimits(t *testing.T) {
 		second.do("SUBSCRIBE"+names(long, 100),
 			"-OVERLOADED there is no memory for more subscriptions; see the server's -memory-limit")
 		first.Close()
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		second.subscribeAll("subscribe", long, 100)
 	})
 }
@@ -246,7 +246,7 @@ func TestPipelinedMessagesShareCommits(t *testing.T) {
 		const messages = 100
 		s := startPushServer(t, resp.Limits{})
 		pub, sub := s.dial(), s.dial("PSUBSCRIBE c*")
-		time.Sleep(time.Second) // Let the server write its number of subscribers.
+		synctest.Sleep(time.Second) // Let the server write its number of subscribers.
 		before, pipeline := s.feed.commits.Load(), ""
 		for i := range messages {
 			pipeline += command("PUBLISH", fmt.Sprint("c", i%3), fmt.Sprint(i))
@@ -335,13 +335,13 @@ func TestDisconnectReturnsMemory(t *testing.T) {
 			pub.Send(command("PUBLISH", "c", strings.Repeat("m", 1<<20)))
 			pub.do("", ":1")
 		}
-		if time.Sleep(time.Second); isFree(memory.Requests) || isFree(memory.Work) {
+		if synctest.Sleep(time.Second); isFree(memory.Requests) || isFree(memory.Work) {
 			t.Fatal("the clients hold no memory")
 		}
 		for _, c := range clients {
 			c.Close()
 		}
-		if time.Sleep(time.Second); !isFree(memory.Requests) || !isFree(memory.Work) {
+		if synctest.Sleep(time.Second); !isFree(memory.Requests) || !isFree(memory.Work) {
 			t.Error("memory is still in use")
 		}
 	})

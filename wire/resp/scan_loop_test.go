@@ -42,64 +42,72 @@ func storeWithKeys(t *testing.T, n int) *interleavedStore {
 }
 
 func TestScanLoopReadsAhead(t *testing.T) {
-	s := storeWithKeys(t, 5000)
-	c := s.dial(t)
-	for pattern, want := range map[string]string{"*": "5000", "k49??": "100", "*7": "500", "none": "0"} {
-		scans := make(chan struct{}, 5000)
-		s.always("Scan", func() { scans <- struct{}{} })
-		c.check(pattern, c.do("EVAL", scanLoop(""), "0", pattern), want)
-		if len(scans) > 20 {
-			t.Errorf("%s: the loop sent %d scans to the store, want at most 20", pattern, len(scans))
+	testutil.Bubble(t, func(t *testing.T) {
+		s := storeWithKeys(t, 5000)
+		c := s.dial(t)
+		for pattern, want := range map[string]string{"*": "5000", "k49??": "100", "*7": "500", "none": "0"} {
+			scans := make(chan struct{}, 5000)
+			s.always("Scan", func() { scans <- struct{}{} })
+			c.check(pattern, c.do("EVAL", scanLoop(""), "0", pattern), want)
+			if len(scans) > 20 {
+				t.Errorf("%s: the loop sent %d scans to the store, want at most 20", pattern, len(scans))
+			}
 		}
-	}
+	})
 }
 
 func TestScanLoopSeesItsOwnWrites(t *testing.T) {
-	// After step 17, many keys have been read ahead.
-	const rest = `redis.call('KEYS', '*')`
-	for _, test := range []struct{ name, body, want string }{
-		{"delete each step", `if #keys > 0 then redis.call('DEL', unpack(keys)) end`, "500"},
-		{"overwrite all", `if step == 17 then for _, k in ipairs(` + rest + `) do redis.call('SET', k, 1) end end`,
-			"500"},
-		{"delete all", `if step == 17 then total = 0 redis.call('DEL', unpack(` + rest + `)) end`, "0"},
-		{"expire all", `if step == 17 then total = 0
+	testutil.Bubble(t, func(t *testing.T) {
+		// After step 17, many keys have been read ahead.
+		const rest = `redis.call('KEYS', '*')`
+		for _, test := range []struct{ name, body, want string }{
+			{"delete each step", `if #keys > 0 then redis.call('DEL', unpack(keys)) end`, "500"},
+			{"overwrite all", `if step == 17 then for _, k in ipairs(` + rest + `) do redis.call('SET', k, 1) end end`,
+				"500"},
+			{"delete all", `if step == 17 then total = 0 redis.call('DEL', unpack(` + rest + `)) end`, "0"},
+			{"expire all", `if step == 17 then total = 0
 			for _, k in ipairs(` + rest + `) do redis.call('EXPIRE', k, 0) end end`, "0"},
-		{"flush", `if step == 17 then total = 0 redis.call('FLUSHDB') end`, "0"},
-		{"other database", `if step == 17 then total = 0 redis.call('SELECT', 1) end`, "0"},
-		{"other pattern", `if step == 17 then total = 0 ARGV[1] = 'none' end`, "0"},
-		{"create", `if step == 17 then
+			{"flush", `if step == 17 then total = 0 redis.call('FLUSHDB') end`, "0"},
+			{"other database", `if step == 17 then total = 0 redis.call('SELECT', 1) end`, "0"},
+			{"other pattern", `if step == 17 then total = 0 ARGV[1] = 'none' end`, "0"},
+			{"create", `if step == 17 then
 				for i = 1, 500 do redis.call('SET', 'new' .. i, 1) end
 				seen.from, total = cursor, 0
 			elseif cursor == '0' then
 				total = total - #redis.call('SCAN', seen.from, 'COUNT', 10000)[2]
 			end`, "0"},
-	} {
-		c := storeWithKeys(t, 500).dial(t)
-		script := scanLoop(test.body)
-		c.check(test.name, c.do("EVAL", script, "0", "*"), test.want)
-	}
+		} {
+			c := storeWithKeys(t, 500).dial(t)
+			script := scanLoop(test.body)
+			c.check(test.name, c.do("EVAL", script, "0", "*"), test.want)
+		}
+	})
 }
 
 // TestScanLoopSeesWriteAtItsCursor deletes only the first buffered key, whose position is the cursor itself.
 func TestScanLoopSeesWriteAtItsCursor(t *testing.T) {
-	script := scanLoop(`if step == 17 then
+	testutil.Bubble(t, func(t *testing.T) {
+		script := scanLoop(`if step == 17 then
 		for i = 2, #ARGV do
 			if ARGV[i] == cursor then redis.call('DEL', 'k' .. i - 2) end
 		end
 	end`)
-	args := []string{"EVAL", script, "0", "*"}
-	for i := range 500 {
-		args = append(args, fmt.Sprint(scanorder.Position(fmt.Sprint("k", i))))
-	}
-	c := storeWithKeys(t, 500).dial(t)
-	c.check("the loop", c.do(args...), "499")
-	c.check("DBSIZE", c.do("DBSIZE"), "499")
+		args := []string{"EVAL", script, "0", "*"}
+		for i := range 500 {
+			args = append(args, fmt.Sprint(scanorder.Position(fmt.Sprint("k", i))))
+		}
+		c := storeWithKeys(t, 500).dial(t)
+		c.check("the loop", c.do(args...), "499")
+		c.check("DBSIZE", c.do("DBSIZE"), "499")
+	})
 }
 
 // TestScanLoopWithRandomWrites compares each step with KEYS, which uses no read-ahead. The script reads so many keys
 // that its first run becomes a scouting run, which is rolled back. Its first commit then conflicts with another write.
 func TestScanLoopWithRandomWrites(t *testing.T) {
-	const script = `math.randomseed(tonumber(KEYS[1]))
+	testutil.LargeButRaced(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		const script = `math.randomseed(tonumber(KEYS[1]))
 	local function randomKey() return 'k' .. math.random(0, #ARGV - 1) end
 	local cursor = '0'
 	repeat
@@ -118,25 +126,28 @@ func TestScanLoopWithRandomWrites(t *testing.T) {
 		cursor = page[1]
 	until cursor == '0'
 	return 'done'`
-	for seed := range 10 {
-		s := storeWithKeys(t, 150)
-		args := []string{"EVAL", script, "1", strconv.Itoa(seed)}
-		for i := range 200 {
-			args = append(args, fmt.Sprint(scanorder.Position(fmt.Sprint("k", i))))
+		for seed := range 10 {
+			s := storeWithKeys(t, 150)
+			args := []string{"EVAL", script, "1", strconv.Itoa(seed)}
+			for i := range 200 {
+				args = append(args, fmt.Sprint(scanorder.Position(fmt.Sprint("k", i))))
+			}
+			c := s.dial(t)
+			s.once("Commit", func() { s.write(t, "k1", "k199") })
+			c.check(fmt.Sprint("seed ", seed), c.do(args...), "done")
 		}
-		c := s.dial(t)
-		s.once("Commit", func() { s.write(t, "k1", "k199") })
-		c.check(fmt.Sprint("seed ", seed), c.do(args...), "done")
-	}
+	})
 }
 
 func TestScanLoopIsRetriedAfterAnotherWrite(t *testing.T) {
-	s := storeWithKeys(t, 500)
-	c := s.dial(t)
-	s.once("Commit", func() { s.write(t, "k1", "a", "b", "c") })
-	script := scanLoop(`if #keys > 0 then redis.call('DEL', unpack(keys)) end`)
-	c.check("the loop", c.do("EVAL", script, "0", "*"), "502")
-	c.check("DBSIZE", c.do("DBSIZE"), "0")
+	testutil.Bubble(t, func(t *testing.T) {
+		s := storeWithKeys(t, 500)
+		c := s.dial(t)
+		s.once("Commit", func() { s.write(t, "k1", "a", "b", "c") })
+		script := scanLoop(`if #keys > 0 then redis.call('DEL', unpack(keys)) end`)
+		c.check("the loop", c.do("EVAL", script, "0", "*"), "502")
+		c.check("DBSIZE", c.do("DBSIZE"), "0")
+	})
 }
 
 // An ownCursorStore is a custom store whose cursors are not positions in distcache's scan order.
@@ -159,6 +170,7 @@ func TestScanLoopKeepsTheCursorsOfACustomStore(t *testing.T) {
 }
 
 func TestCollectionScanLoopReadsAhead(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const elements = 3000
 	const loop = `local cursor, total = '0', 0
 		repeat

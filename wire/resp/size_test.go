@@ -77,61 +77,70 @@ func deliveredEntries(key string, first, last int) string {
 }
 
 func TestGroupReadsFullStream(t *testing.T) {
-	for _, limit := range []int{1000, wire.MaxLongValue} {
-		c := startWithRecords(t, resp.Config{MaxValue: limit}, map[string]wire.Record{
-			"s": paddedStream(min(limit, 3967<<10))})
-		expectResponse(c, "XADD s 10 k v", collectionFull)
-		expectResponse(c, "XREADGROUP GROUP g worker STREAMS s >", deliveredEntries("s", 2, 9))
-		expectResponse(c, "XACK s g 2", ":1\r\n")
-		expectResponse(c, "XDEL s 2", ":1\r\n")
-		expectResponse(c, "XTRIM s MINID 2", ":1\r\n")
-		expectResponse(c, "XADD s 10 k v", "$4\r\n10-0\r\n")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, limit := range []int{1000, wire.MaxLongValue} {
+			c := startWithRecords(t, resp.Config{MaxValue: limit}, map[string]wire.Record{
+				"s": paddedStream(min(limit, 3967<<10))})
+			expectResponse(c, "XADD s 10 k v", collectionFull)
+			expectResponse(c, "XREADGROUP GROUP g worker STREAMS s >", deliveredEntries("s", 2, 9))
+			expectResponse(c, "XACK s g 2", ":1\r\n")
+			expectResponse(c, "XDEL s 2", ":1\r\n")
+			expectResponse(c, "XTRIM s MINID 2", ":1\r\n")
+			expectResponse(c, "XADD s 10 k v", "$4\r\n10-0\r\n")
+		}
+	})
 }
 
 func TestGroupReadDeliversWhatFits(t *testing.T) {
-	c := startWithRecords(t, resp.Config{}, map[string]wire.Record{
-		"tight": paddedStream(wire.MaxLongValue - collection.MaxReadOverhead - len("w") - 25),
-		"full":  paddedStream(wire.MaxLongValue),
-		"a":     paddedStream(3 << 20),
-		"b":     paddedStream(3 << 20),
-	})
-	expectResponse(c, "XREADGROUP GROUP g w STREAMS tight >", deliveredEntries("tight", 2, 3))
-	expectResponse(c, "XREADGROUP GROUP g w STREAMS full >", collectionFull)
-	expectResponse(c, "XDEL full 9", ":1\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startWithRecords(t, resp.Config{}, map[string]wire.Record{
+			"tight": paddedStream(wire.MaxLongValue - collection.MaxReadOverhead - len("w") - 25),
+			"full":  paddedStream(wire.MaxLongValue),
+			"a":     paddedStream(3 << 20),
+			"b":     paddedStream(3 << 20),
+		})
+		expectResponse(c, "XREADGROUP GROUP g w STREAMS tight >", deliveredEntries("tight", 2, 3))
+		expectResponse(c, "XREADGROUP GROUP g w STREAMS full >", collectionFull)
+		expectResponse(c, "XDEL full 9", ":1\r\n")
 
-	// Streams a and b together exceed the size limit of one commit, so each XREADGROUP delivers from only one stream.
-	expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("a", 2, 9))
-	expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("b", 2, 9))
+		// Streams a and b together exceed the size limit of one commit, so each XREADGROUP delivers from only one
+		// stream.
+		expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("a", 2, 9))
+		expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("b", 2, 9))
+	})
 }
 
 func TestMoveFromFullList(t *testing.T) {
-	c := startWithRecords(t, resp.Config{}, nil)
-	expectResponse(c, "RPUSH jobs a", ":1\r\n")
-	expectResponse(c, "RPUSH work "+strings.Repeat("x", 100<<10), ":1\r\n")
-	fillCollection(c, "RPUSH", "jobs")
-	expectResponse(c, "RPUSH jobs more", collectionFull)
-	expectResponse(c, "LMOVE jobs work LEFT RIGHT", "$1\r\na\r\n")
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startWithRecords(t, resp.Config{}, nil)
+		expectResponse(c, "RPUSH jobs a", ":1\r\n")
+		expectResponse(c, "RPUSH work "+strings.Repeat("x", 100<<10), ":1\r\n")
+		fillCollection(c, "RPUSH", "jobs")
+		expectResponse(c, "RPUSH jobs more", collectionFull)
+		expectResponse(c, "LMOVE jobs work LEFT RIGHT", "$1\r\na\r\n")
+	})
 }
 
 // TestShrinkOversizedValue checks that a collection above the size limit can still be renamed, given a TTL and shrunk.
 // Such a value exists if an older release stored it or MaxValue was lowered.
 func TestShrinkOversizedValue(t *testing.T) {
-	for limit, size := range map[int]int{100: 1000, wire.MaxLongValue: wire.MaxLongValue - 100} {
-		elements := []collection.Element{{Key: make([]byte, size)}, {Key: []byte("a")}, {Key: []byte("b")}}
-		for name, kind := range map[string]wire.Type{"RPOP k": wire.TypeList, "SREM k b": wire.TypeSet,
-			"ZREM k b": wire.TypeSortedSet, "HDEL k b": wire.TypeHash} {
-			c := startWithRecords(t, resp.Config{MaxValue: limit}, map[string]wire.Record{
-				"old": {Type: kind, Value: collection.Make(kind, elements)}})
-			expectResponse(c, "RENAME old k", "+OK\r\n")
-			expectResponse(c, "EXPIRE k 10000", ":1\r\n")
-			if kind != wire.TypeList {
-				expectResponse(c, name, ":1\r\n")
-				continue
+	testutil.Bubble(t, func(t *testing.T) {
+		for limit, size := range map[int]int{100: 1000, wire.MaxLongValue: wire.MaxLongValue - 100} {
+			elements := []collection.Element{{Key: make([]byte, size)}, {Key: []byte("a")}, {Key: []byte("b")}}
+			for name, kind := range map[string]wire.Type{"RPOP k": wire.TypeList, "SREM k b": wire.TypeSet,
+				"ZREM k b": wire.TypeSortedSet, "HDEL k b": wire.TypeHash} {
+				c := startWithRecords(t, resp.Config{MaxValue: limit}, map[string]wire.Record{
+					"old": {Type: kind, Value: collection.Make(kind, elements)}})
+				expectResponse(c, "RENAME old k", "+OK\r\n")
+				expectResponse(c, "EXPIRE k 10000", ":1\r\n")
+				if kind != wire.TypeList {
+					expectResponse(c, name, ":1\r\n")
+					continue
+				}
+				expectResponse(c, name, "$1\r\nb\r\n")
+				expectResponse(c, "RPUSH k b", collectionFull)
+				expectResponse(c, "RPOPLPUSH k k", "$1\r\na\r\n")
 			}
-			expectResponse(c, name, "$1\r\nb\r\n")
-			expectResponse(c, "RPUSH k b", collectionFull)
-			expectResponse(c, "RPOPLPUSH k k", "$1\r\na\r\n")
 		}
-	}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/fronttest"
@@ -107,7 +108,7 @@ func TestSlowLogListsATimeout(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c := dialSlowDisk(t, 10*time.Second)
 		c.pipeline("EVAL " + slowScript + " 1 k")
-		time.Sleep(time.Minute) // The late result must not add a second entry.
+		synctest.Sleep(time.Minute) // The late result must not add a second entry.
 		c.check("SLOWLOG GET", c.slowCommands(), "[[EVAL "+slowDigest+" k (db 0)]]")
 	})
 }

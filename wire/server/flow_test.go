@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/system"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -21,25 +22,27 @@ import (
 
 // TestOutOfOrder checks that responses are sent as soon as they are ready, not in request order.
 func TestOutOfOrder(t *testing.T) {
-	store := newGateStore(t, "slow")
-	c := start(t, "unix", server.Config{Store: store}).dial(t)
-	c.send(1, wire.OpHave, []byte("slow"))
-	const n = 300
-	for uid := range uint32(n) {
-		c.send(uid+2, wire.OpHave, fmt.Appendf(nil, "id%d", uid))
-	}
-	seen := make(map[uint32]bool)
-	for range n {
-		m := c.recv()
-		if m.UID < 2 || m.UID >= n+2 || seen[m.UID] {
-			t.Fatalf("unexpected response uid %d", m.UID)
+	testutil.Bubble(t, func(t *testing.T) {
+		store := newGateStore(t, "slow")
+		c := start(t, "unix", server.Config{Store: store}).dial(t)
+		c.send(1, wire.OpHave, []byte("slow"))
+		const n = 300
+		for uid := range uint32(n) {
+			c.send(uid+2, wire.OpHave, fmt.Appendf(nil, "id%d", uid))
 		}
-		seen[m.UID] = true
-	}
-	store.gates["slow"] <- 1
-	if m := c.recv(); m.UID != 1 {
-		t.Errorf("last response has uid %d, want 1", m.UID)
-	}
+		seen := make(map[uint32]bool)
+		for range n {
+			m := c.recv()
+			if m.UID < 2 || m.UID >= n+2 || seen[m.UID] {
+				t.Fatalf("unexpected response uid %d", m.UID)
+			}
+			seen[m.UID] = true
+		}
+		store.gates["slow"] <- 1
+		if m := c.recv(); m.UID != 1 {
+			t.Errorf("last response has uid %d, want 1", m.UID)
+		}
+	})
 }
 
 // TestProxyConnectionKeepsReading checks that the server keeps serving a proxy's connection while many or large
@@ -122,7 +125,7 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 		go c.Write(requests)
 		wg.Go(func() {
 			for n := range int(many) + 1 {
-				time.Sleep(time.Millisecond)
+				synctest.Sleep(time.Millisecond)
 				if untaken := s.Stats().Untaken; untaken > limit {
 					t.Errorf("%d response bytes are buffered, more than the limit", untaken)
 				}
@@ -173,7 +176,7 @@ func TestLargeValuesInOrder(t *testing.T) {
 				}
 			}()
 			for range many {
-				time.Sleep(time.Millisecond)
+				synctest.Sleep(time.Millisecond)
 				m := c.recv()
 				if m.Op != codec.OpLoad {
 					continue
@@ -206,7 +209,7 @@ func TestLargeValuesTimeOut(t *testing.T) {
 			for uid := range uint32(many) {
 				c.send(uid, codec.OpLoad, codec.AppendLoad(nil, []byte("a"), true))
 			}
-			time.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			var late int
 			for range many {
 				if m := c.recv(); len(m.Payload) == 1 && wire.Status(m.Payload[0]) == wire.Disconnected {
@@ -227,51 +230,55 @@ func TestLargeValuesTimeOut(t *testing.T) {
 
 // TestSameIDInOrder checks that requests for one ID on one connection take effect in the order in which they were sent.
 func TestSameIDInOrder(t *testing.T) {
-	store := newGateStore(t, "a")
-	c := start(t, "unix", server.Config{Store: store}).dial(t)
-	c.send(1, wire.OpAdd, add("a", "one", time.Minute))
-	c.send(2, wire.OpAdd, add("a", "two", time.Minute))
-	c.send(3, wire.OpGet, []byte("a"))
-	c.send(4, wire.OpRemove, []byte("a"))
-	c.send(5, wire.OpGet, []byte("a"))
-	c.send(6, wire.OpHave, []byte("b"))
-	if m := c.recv(); m.UID != 6 {
-		t.Errorf("request %d overtook an earlier request for the same ID", m.UID)
-	}
-	for i, want := range []string{"\x00", "\x65", "one", "\x00", "\x01"} {
-		store.gates["a"] <- 1
-		if m := c.recv(); m.UID != uint32(i+1) || string(m.Payload) != want {
-			t.Errorf("response %d: got uid %d, payload %q; want payload %q", i+1, m.UID, m.Payload, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		store := newGateStore(t, "a")
+		c := start(t, "unix", server.Config{Store: store}).dial(t)
+		c.send(1, wire.OpAdd, add("a", "one", time.Minute))
+		c.send(2, wire.OpAdd, add("a", "two", time.Minute))
+		c.send(3, wire.OpGet, []byte("a"))
+		c.send(4, wire.OpRemove, []byte("a"))
+		c.send(5, wire.OpGet, []byte("a"))
+		c.send(6, wire.OpHave, []byte("b"))
+		if m := c.recv(); m.UID != 6 {
+			t.Errorf("request %d overtook an earlier request for the same ID", m.UID)
 		}
-	}
+		for i, want := range []string{"\x00", "\x65", "one", "\x00", "\x01"} {
+			store.gates["a"] <- 1
+			if m := c.recv(); m.UID != uint32(i+1) || string(m.Payload) != want {
+				t.Errorf("response %d: got uid %d, payload %q; want payload %q", i+1, m.UID, m.Payload, want)
+			}
+		}
+	})
 }
 
 // TestSameIDInOrderAcrossPaths checks that a GET waits for an earlier, blocked ADD with the same session ID, even
 // though the store could serve the GET immediately.
 func TestSameIDInOrderAcrossPaths(t *testing.T) {
-	store := nonBlockingGets{newGateStore(t, "a")}
-	c := start(t, "unix", server.Config{Store: store}).dial(t)
-	c.send(1, wire.OpAdd, add("a", "one", time.Minute))
-	if id := <-store.entered; id != "a" {
-		t.Fatal(id)
-	}
-	c.send(2, wire.OpGet, []byte("a"))
-	c.send(3, wire.OpGet, []byte("b"))
-	if m := c.recv(); m.UID != 3 {
-		t.Errorf("request %d overtook an earlier request for the same ID", m.UID)
-	}
-	store.gates["a"] <- 1
-	store.gates["a"] <- 1
-	for _, want := range []string{"\x00", "one"} {
-		if m := c.recv(); string(m.Payload) != want {
-			t.Errorf("uid %d: %q, want %q", m.UID, m.Payload, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		store := nonBlockingGets{newGateStore(t, "a")}
+		c := start(t, "unix", server.Config{Store: store}).dial(t)
+		c.send(1, wire.OpAdd, add("a", "one", time.Minute))
+		if id := <-store.entered; id != "a" {
+			t.Fatal(id)
 		}
-	}
-	c.send(4, wire.OpGet, []byte("a"))
-	store.gates["a"] <- 1
-	if m := c.recv(); string(m.Payload) != "one" {
-		t.Errorf("%q", m.Payload)
-	}
+		c.send(2, wire.OpGet, []byte("a"))
+		c.send(3, wire.OpGet, []byte("b"))
+		if m := c.recv(); m.UID != 3 {
+			t.Errorf("request %d overtook an earlier request for the same ID", m.UID)
+		}
+		store.gates["a"] <- 1
+		store.gates["a"] <- 1
+		for _, want := range []string{"\x00", "one"} {
+			if m := c.recv(); string(m.Payload) != want {
+				t.Errorf("uid %d: %q, want %q", m.UID, m.Payload, want)
+			}
+		}
+		c.send(4, wire.OpGet, []byte("a"))
+		store.gates["a"] <- 1
+		if m := c.recv(); string(m.Payload) != "one" {
+			t.Errorf("%q", m.Payload)
+		}
+	})
 }
 
 type nonBlockingGets struct{ *gateStore }
@@ -280,41 +287,43 @@ func (nonBlockingGets) NonBlocking(op store.Op) bool { return op == store.Get }
 
 // TestOrderUnderLoad sends many requests for a few IDs, and checks each response against a sequential model.
 func TestOrderUnderLoad(t *testing.T) {
-	c := start(t, "unix", server.Config{Store: slowPath{newMemory(t)}}).dial(t)
-	const n, ids = 5000, 7
-	want := make([]wire.Status, n)
-	var there [ids]bool
-	go func() {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := start(t, "unix", server.Config{Store: slowPath{newMemory(t)}}).dial(t)
+		const n, ids = 5000, 7
+		want := make([]wire.Status, n)
+		var there [ids]bool
+		go func() {
+			for uid := range n {
+				k := uid % ids
+				id := fmt.Sprint("id", k)
+				switch (uid / ids) % 4 {
+				case 0, 1:
+					c.Write(request(uint32(uid), wire.OpAdd, add(id, "data", time.Minute)))
+				case 2:
+					c.Write(request(uint32(uid), wire.OpHave, []byte(id)))
+				case 3:
+					c.Write(request(uint32(uid), wire.OpRemove, []byte(id)))
+				}
+			}
+		}()
 		for uid := range n {
 			k := uid % ids
-			id := fmt.Sprint("id", k)
 			switch (uid / ids) % 4 {
 			case 0, 1:
-				c.Write(request(uint32(uid), wire.OpAdd, add(id, "data", time.Minute)))
-			case 2:
-				c.Write(request(uint32(uid), wire.OpHave, []byte(id)))
+				if there[k] {
+					want[uid] = wire.MatchingSession
+				}
+				there[k] = true
 			case 3:
-				c.Write(request(uint32(uid), wire.OpRemove, []byte(id)))
+				there[k] = false
 			}
 		}
-	}()
-	for uid := range n {
-		k := uid % ids
-		switch (uid / ids) % 4 {
-		case 0, 1:
-			if there[k] {
-				want[uid] = wire.MatchingSession
+		for range n {
+			if m := c.recv(); wire.Status(m.Payload[0]) != want[m.UID] {
+				t.Fatalf("uid %d: %v, want %v", m.UID, wire.Status(m.Payload[0]), want[m.UID])
 			}
-			there[k] = true
-		case 3:
-			there[k] = false
 		}
-	}
-	for range n {
-		if m := c.recv(); wire.Status(m.Payload[0]) != want[m.UID] {
-			t.Fatalf("uid %d: %v, want %v", m.UID, wire.Status(m.Payload[0]), want[m.UID])
-		}
-	}
+	})
 }
 
 // TestRequestTimeout checks that a request fails with Disconnected after RequestTimeout, even if the store ignores its
@@ -425,152 +434,162 @@ func (s *contextStore) Remove(ctx context.Context, _ []byte) error {
 // TestMaxInFlight checks that the server stops reading a connection that has MaxInFlight requests in flight, until one
 // of them completes.
 func TestMaxInFlight(t *testing.T) {
-	store := newGateStore(t, "a", "b", "c", "d")
-	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{MaxInFlight: 2}})
-	c := i.dial(t)
-	for uid, id := range []string{"a", "b", "c", "d"} {
-		c.send(uint32(uid), wire.OpHave, []byte(id))
-	}
-	open := []string{<-store.entered, <-store.entered}
-	if slices.Sort(open); !slices.Equal(open, []string{"a", "b"}) {
-		t.Fatalf("started requests = %q, want a and b", open)
-	}
-	i.dial(t).want(wire.NotOK, wire.OpHave, []byte("x")) // other connections are not blocked
-	if id := <-store.entered; id != "x" {
-		t.Errorf("third request to reach the store is %q, want x", id)
-	}
-	if n := i.Stats().InFlight; n != 2 {
-		t.Errorf("unexpected number of requests in flight: %d", n)
-	}
-	for uid, id := range []string{"a", "b", "c", "d"} {
-		store.gates[id] <- 1
-		if m := c.recv(); m.UID != uint32(uid) {
-			t.Errorf("uid %d, want %d", m.UID, uid)
+	testutil.Bubble(t, func(t *testing.T) {
+		store := newGateStore(t, "a", "b", "c", "d")
+		i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{MaxInFlight: 2}})
+		c := i.dial(t)
+		for uid, id := range []string{"a", "b", "c", "d"} {
+			c.send(uint32(uid), wire.OpHave, []byte(id))
 		}
-	}
+		open := []string{<-store.entered, <-store.entered}
+		if slices.Sort(open); !slices.Equal(open, []string{"a", "b"}) {
+			t.Fatalf("started requests = %q, want a and b", open)
+		}
+		i.dial(t).want(wire.NotOK, wire.OpHave, []byte("x")) // other connections are not blocked
+		if id := <-store.entered; id != "x" {
+			t.Errorf("third request to reach the store is %q, want x", id)
+		}
+		if n := i.Stats().InFlight; n != 2 {
+			t.Errorf("unexpected number of requests in flight: %d", n)
+		}
+		for uid, id := range []string{"a", "b", "c", "d"} {
+			store.gates[id] <- 1
+			if m := c.recv(); m.UID != uint32(uid) {
+				t.Errorf("uid %d, want %d", m.UID, uid)
+			}
+		}
+	})
 }
 
 // TestMaxRequests checks that a request over the MaxRequests limit fails immediately with Disconnected.
 func TestMaxRequests(t *testing.T) {
-	store := newGateStore(t, "a", "b")
-	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{MaxRequests: 2}})
-	c, other := i.dial(t), i.dial(t)
-	c.send(1, wire.OpHave, []byte("a"))
-	c.send(2, wire.OpHave, []byte("b"))
-	<-store.entered
-	<-store.entered
-	other.want(wire.Disconnected, wire.OpHave, []byte("x"))
-	if s := i.Stats(); s.Overloaded != 1 || s.InFlight != 2 {
-		t.Errorf("unexpected statistics: %+v", s)
-	}
-	store.gates["a"] <- 1
-	c.recv()
-	testutil.Eventually(t, "a slot is free", func() bool { return i.Stats().InFlight == 1 })
-	other.want(wire.NotOK, wire.OpHave, []byte("x"))
-	store.gates["b"] <- 1
-	c.recv()
+	testutil.Bubble(t, func(t *testing.T) {
+		store := newGateStore(t, "a", "b")
+		i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{MaxRequests: 2}})
+		c, other := i.dial(t), i.dial(t)
+		c.send(1, wire.OpHave, []byte("a"))
+		c.send(2, wire.OpHave, []byte("b"))
+		<-store.entered
+		<-store.entered
+		other.want(wire.Disconnected, wire.OpHave, []byte("x"))
+		if s := i.Stats(); s.Overloaded != 1 || s.InFlight != 2 {
+			t.Errorf("unexpected statistics: %+v", s)
+		}
+		store.gates["a"] <- 1
+		c.recv()
+		testutil.Eventually(t, "a slot is free", func() bool { return i.Stats().InFlight == 1 })
+		other.want(wire.NotOK, wire.OpHave, []byte("x"))
+		store.gates["b"] <- 1
+		c.recv()
+	})
 }
 
 // TestShutdown checks that Shutdown responds to every request that has arrived, refuses new connections and closes
 // existing connections.
 func TestShutdown(t *testing.T) {
-	for _, network := range networks {
-		store := newGateStore(t, "a")
-		i := start(t, network, server.Config{Store: store})
-		idle := i.dial(t)
-		idle.want(wire.NotOK, wire.OpHave, []byte("b"))
-		<-store.entered
-		var clients []*client
-		const n = 20
-		for range n {
-			c := i.dial(t)
-			c.send(1, wire.OpHave, []byte("a"))
-			c.send(2, wire.OpAdd, add("a", "data", time.Minute)) // queued behind the first request
-			clients = append(clients, c)
-		}
-		for range n {
+	fronttest.AlsoOnSockets(t, func(t *testing.T) {
+		for _, network := range networks {
+			store := newGateStore(t, "a")
+			i := start(t, network, server.Config{Store: store})
+			idle := i.dial(t)
+			idle.want(wire.NotOK, wire.OpHave, []byte("b"))
 			<-store.entered
-		}
-		done := make(chan error)
-		go func() { done <- i.Shutdown(context.Background()) }()
-		idle.wantClosed()
-		if nc, err := net.Dial(i.addr.Network(), i.addr.String()); err == nil {
-			nc.Close()
-			t.Error("the listener is still open after Shutdown")
-		}
-		select {
-		case err := <-done:
-			t.Fatalf("Shutdown returned with requests in flight: %v", err)
-		default:
-		}
-		for range 2 * n {
-			store.gates["a"] <- 1
-		}
-		for _, c := range clients {
-			for uid := range uint32(2) {
-				if m := c.recv(); m.UID != uid+1 {
-					t.Errorf("uid %d, want %d", m.UID, uid+1)
-				}
+			var clients []*client
+			const n = 20
+			for range n {
+				c := i.dial(t)
+				c.send(1, wire.OpHave, []byte("a"))
+				c.send(2, wire.OpAdd, add("a", "data", time.Minute)) // queued behind the first request
+				clients = append(clients, c)
 			}
-			c.wantClosed()
-			c.Close()
+			for range n {
+				<-store.entered
+			}
+			done := make(chan error)
+			go func() { done <- i.Shutdown(context.Background()) }()
+			idle.wantClosed()
+			if nc, err := system.Current().Dial(t.Context(), i.addr.Network(), i.addr.String()); err == nil {
+				nc.Close()
+				t.Error("the listener is still open after Shutdown")
+			}
+			select {
+			case err := <-done:
+				t.Fatalf("Shutdown returned with requests in flight: %v", err)
+			default:
+			}
+			for range 2 * n {
+				store.gates["a"] <- 1
+			}
+			for _, c := range clients {
+				for uid := range uint32(2) {
+					if m := c.recv(); m.UID != uid+1 {
+						t.Errorf("uid %d, want %d", m.UID, uid+1)
+					}
+				}
+				c.wantClosed()
+				c.Close()
+			}
+			testutil.OK(t, <-done)
+			if s := i.Stats(); s.Connections != 0 || s.InFlight != 0 {
+				t.Errorf("unexpected statistics: %+v", s)
+			}
 		}
-		testutil.OK(t, <-done)
-		if s := i.Stats(); s.Connections != 0 || s.InFlight != 0 {
-			t.Errorf("unexpected statistics: %+v", s)
-		}
-	}
+	})
 }
 
 // TestShutdownAnswersBurst checks that Shutdown responds to every request of a burst that has already reached the
 // server's socket.
 func TestShutdownAnswersBurst(t *testing.T) {
-	i := start(t, "unix", server.Config{})
-	var wg sync.WaitGroup
-	const burst = 100
-	for range 8 {
-		c := i.dial(t)
-		c.want(wire.NotOK, wire.OpHave, []byte("a"))
-		var b []byte
-		for uid := range uint32(burst) {
-			b = append(b, request(uid, wire.OpHave, []byte("a"))...)
-		}
-		c.write(b) // the whole burst is now in the socket buffer
-		wg.Go(func() {
-			for range burst {
-				var m wire.Message
-				if err := c.r.Read(&m); err != nil {
-					t.Errorf("a request was dropped: %v", err)
-					return
-				}
+	fronttest.AlsoOnSockets(t, func(t *testing.T) {
+		i := start(t, "unix", server.Config{})
+		var wg sync.WaitGroup
+		const burst = 100
+		for range 8 {
+			c := i.dial(t)
+			c.want(wire.NotOK, wire.OpHave, []byte("a"))
+			var b []byte
+			for uid := range uint32(burst) {
+				b = append(b, request(uid, wire.OpHave, []byte("a"))...)
 			}
-		})
-	}
-	testutil.OK(t, i.Shutdown(context.Background()))
-	wg.Wait()
+			c.write(b) // the whole burst is now in the socket buffer
+			wg.Go(func() {
+				for range burst {
+					var m wire.Message
+					if err := c.r.Read(&m); err != nil {
+						t.Errorf("a request was dropped: %v", err)
+						return
+					}
+				}
+			})
+		}
+		testutil.OK(t, i.Shutdown(context.Background()))
+		wg.Wait()
+	})
 }
 
 // TestShutdownBound checks that Shutdown returns when its context is canceled. It also checks that Close cancels the
 // store calls and waits for them, and that both methods may be called repeatedly.
 func TestShutdownBound(t *testing.T) {
-	store := newGateStore(t, "a")
-	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{RequestTimeout: time.Hour}})
-	c := i.dial(t)
-	c.send(1, wire.OpHave, []byte("a"))
-	<-store.entered
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error)
-	go func() { done <- i.Shutdown(ctx) }()
-	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("Shutdown: %v", err)
-	}
-	c.wantClosed()
-	for range 2 {
-		testutil.OK(t, i.Close())
-	}
-	if n := i.Stats().InFlight; n != 0 {
-		t.Errorf("%d requests in flight after Close, want 0", n)
-	}
-	testutil.OK(t, i.Shutdown(context.Background()))
+	testutil.Bubble(t, func(t *testing.T) {
+		store := newGateStore(t, "a")
+		i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{RequestTimeout: time.Hour}})
+		c := i.dial(t)
+		c.send(1, wire.OpHave, []byte("a"))
+		<-store.entered
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error)
+		go func() { done <- i.Shutdown(ctx) }()
+		cancel()
+		if err := <-done; !errors.Is(err, context.Canceled) {
+			t.Errorf("Shutdown: %v", err)
+		}
+		c.wantClosed()
+		for range 2 {
+			testutil.OK(t, i.Close())
+		}
+		if n := i.Stats().InFlight; n != 0 {
+			t.Errorf("%d requests in flight after Close, want 0", n)
+		}
+		testutil.OK(t, i.Shutdown(context.Background()))
+	})
 }

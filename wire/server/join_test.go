@@ -101,7 +101,7 @@ func TestJoinedReadKeepsItsDeadline(t *testing.T) {
 		i, async := startAsync(t, "unix", server.Config{Limits: server.Limits{RequestTimeout: timeout}})
 		c := i.dial(t)
 		c.pipeline(1, 2, wire.OpGet, []byte("same"))
-		time.Sleep(timeout / 2)
+		synctest.Sleep(timeout / 2)
 		c.pipeline(3, 3, wire.OpGet, []byte("same"))
 		want := time.Now().Add(timeout)
 		async.only().done.Done(store.Result{Data: []byte("first")})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/protocol/framing"
+	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -23,13 +24,11 @@ import (
 // TestOperations checks the session operations and their statuses on every kind of network. It runs once with store
 // calls on the connection's goroutine, and once with store calls on worker goroutines.
 func TestOperations(t *testing.T) {
-	for _, network := range networks {
-		for way, store := range storeVariants(t) {
-			t.Run(network+"/"+way, func(t *testing.T) {
-				operations(t, start(t, network, server.Config{Store: store}).dial(t))
-			})
+	eachNetwork(t, func(t *testing.T, network string) {
+		for _, store := range storeVariants(t) {
+			operations(t, start(t, network, server.Config{Store: store}).dial(t))
 		}
-	}
+	})
 }
 
 func operations(t *testing.T, c *client) {
@@ -83,16 +82,18 @@ func addLen(n uint32, rest string) []byte {
 // TestLargeResponses checks that GET can return 32768 bytes of session data, which is the most that fits a response and
 // more than ADD can store. A GET of a larger or empty session must fail with Disconnected.
 func TestLargeResponses(t *testing.T) {
-	i := start(t, "unix", server.Config{Store: fixedStore{}})
-	c := i.dial(t)
-	if got := c.roundTrip(wire.OpGet, []byte("32768")); len(got) != wire.MaxPayload {
-		t.Errorf("got %d bytes, want wire.MaxPayload", len(got))
-	}
-	c.want(wire.Disconnected, wire.OpGet, []byte("32769"))
-	c.want(wire.Disconnected, wire.OpGet, []byte("0"))
-	if log := i.log.String(); !strings.Contains(log, "bytes=32769") {
-		t.Errorf("the log does not mention the oversized session: %s", log)
-	}
+	fronttest.AlsoOnSockets(t, func(t *testing.T) {
+		i := start(t, "unix", server.Config{Store: fixedStore{}})
+		c := i.dial(t)
+		if got := c.roundTrip(wire.OpGet, []byte("32768")); len(got) != wire.MaxPayload {
+			t.Errorf("got %d bytes, want wire.MaxPayload", len(got))
+		}
+		c.want(wire.Disconnected, wire.OpGet, []byte("32769"))
+		c.want(wire.Disconnected, wire.OpGet, []byte("0"))
+		if log := i.log.String(); !strings.Contains(log, "bytes=32769") {
+			t.Errorf("the log does not mention the oversized session: %s", log)
+		}
+	})
 }
 
 // fixedStore is a stub store. Get of a numeric ID returns that number of bytes. Every other call returns an error
@@ -125,85 +126,91 @@ func (fixedStore) Have(_ context.Context, id []byte) error {
 // TestStoreErrors checks how the server reports store errors. A wire status must reach the client unchanged. Any other
 // error must become Disconnected, and must be logged unless it is a context error.
 func TestStoreErrors(t *testing.T) {
-	i := start(t, "unix", server.Config{Store: fixedStore{}})
-	c := i.dial(t)
-	c.want(wire.MatchingSession, wire.OpHave, []byte("wrapped"))
-	c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
-	// For a GET, the server must replace the store's status MatchingSession with Disconnected. A client would mistake
-	// the MatchingSession byte for session data.
-	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped"))
-	if log := i.log.String(); log != "" {
-		t.Errorf("unexpected log output: %s", log)
-	}
-	for range 50 {
-		c.want(wire.Disconnected, wire.OpRemove, []byte("any"))
-	}
-	c.want(wire.Disconnected, wire.OpAdd, add("any", "topsecret", time.Minute))
-	log := i.log.String()
-	if n := strings.Count(log, "disk on fire"); n == 0 || n > 30 {
-		t.Errorf("got %d log lines for 51 failures, want 1 to 30", n)
-	}
-	i.Close()
-	if log = i.log.String(); !strings.Contains(log, "suppressed=") {
-		t.Error("the log does not report suppressed messages")
-	}
-	if strings.Contains(log, "topsecret") {
-		t.Error("session data in the log")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		i := start(t, "unix", server.Config{Store: fixedStore{}})
+		c := i.dial(t)
+		c.want(wire.MatchingSession, wire.OpHave, []byte("wrapped"))
+		c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
+		// For a GET, the server must replace the store's status MatchingSession with Disconnected. A client would
+		// mistake the MatchingSession byte for session data.
+		c.want(wire.Disconnected, wire.OpGet, []byte("wrapped"))
+		if log := i.log.String(); log != "" {
+			t.Errorf("unexpected log output: %s", log)
+		}
+		for range 50 {
+			c.want(wire.Disconnected, wire.OpRemove, []byte("any"))
+		}
+		c.want(wire.Disconnected, wire.OpAdd, add("any", "topsecret", time.Minute))
+		log := i.log.String()
+		if n := strings.Count(log, "disk on fire"); n == 0 || n > 30 {
+			t.Errorf("got %d log lines for 51 failures, want 1 to 30", n)
+		}
+		i.Close()
+		if log = i.log.String(); !strings.Contains(log, "suppressed=") {
+			t.Error("the log does not report suppressed messages")
+		}
+		if strings.Contains(log, "topsecret") {
+			t.Error("session data in the log")
+		}
+	})
 }
 
 // TestStats checks that every response is reported to Config.Observe and counted in Stats.
 func TestStats(t *testing.T) {
-	var mu sync.Mutex
-	seen := make(map[string]int)
-	i := start(t, "unix", server.Config{Observe: func(op wire.Op, status wire.Status, took time.Duration) {
+	testutil.Bubble(t, func(t *testing.T) {
+		var mu sync.Mutex
+		seen := make(map[string]int)
+		i := start(t, "unix", server.Config{Observe: func(op wire.Op, status wire.Status, took time.Duration) {
+			mu.Lock()
+			defer mu.Unlock()
+			seen[op.String()+" "+status.Name()]++
+			if took < 0 {
+				t.Errorf("observed a negative duration: %v", took)
+			}
+		}})
+		c := i.dial(t)
+		c.want(wire.OK, wire.OpAdd, add("a", "hello", time.Minute))
+		c.want(wire.MatchingSession, wire.OpAdd, add("a", "hello", time.Minute))
+		c.roundTrip(wire.OpGet, []byte("a"))
+		c.want(wire.NotOK, wire.OpHave, []byte("b"))
+		in, out := uint64(2*framing.Size(14)+2*framing.Size(1)), uint64(3*framing.Size(1)+framing.Size(5))
+		testutil.Eventually(t, "all response bytes are counted", func() bool { return i.Stats().BytesOut == out })
+		s := i.Stats()
+		if s.Requests() != 4 || s.Accepted != 1 || s.Connections != 1 || s.InFlight != 0 {
+			t.Errorf("unexpected statistics: %+v", s)
+		}
+		if s.Answered(wire.OpAdd, wire.MatchingSession) != 1 || s.Answered(wire.OpGet, wire.OK) != 1 ||
+			s.Answered(wire.OpRemove, wire.OK) != 0 {
+			t.Errorf("unexpected response counts: %+v", s)
+		}
+		if s.BytesIn != in {
+			t.Errorf("%d bytes in, want %d", s.BytesIn, in)
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		seen[op.String()+" "+status.Name()]++
-		if took < 0 {
-			t.Errorf("observed a negative duration: %v", took)
+		if len(seen) != 4 || seen["ADD OK"] != 1 || seen["HAVE NOTOK"] != 1 {
+			t.Errorf("observed %v", seen)
 		}
-	}})
-	c := i.dial(t)
-	c.want(wire.OK, wire.OpAdd, add("a", "hello", time.Minute))
-	c.want(wire.MatchingSession, wire.OpAdd, add("a", "hello", time.Minute))
-	c.roundTrip(wire.OpGet, []byte("a"))
-	c.want(wire.NotOK, wire.OpHave, []byte("b"))
-	in, out := uint64(2*framing.Size(14)+2*framing.Size(1)), uint64(3*framing.Size(1)+framing.Size(5))
-	testutil.Eventually(t, "all response bytes are counted", func() bool { return i.Stats().BytesOut == out })
-	s := i.Stats()
-	if s.Requests() != 4 || s.Accepted != 1 || s.Connections != 1 || s.InFlight != 0 {
-		t.Errorf("unexpected statistics: %+v", s)
-	}
-	if s.Answered(wire.OpAdd, wire.MatchingSession) != 1 || s.Answered(wire.OpGet, wire.OK) != 1 ||
-		s.Answered(wire.OpRemove, wire.OK) != 0 {
-		t.Errorf("unexpected response counts: %+v", s)
-	}
-	if s.BytesIn != in {
-		t.Errorf("%d bytes in, want %d", s.BytesIn, in)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	if len(seen) != 4 || seen["ADD OK"] != 1 || seen["HAVE NOTOK"] != 1 {
-		t.Errorf("observed %v", seen)
-	}
+	})
 }
 
 // TestMinTimeout checks that a session timeout below MinTimeout is raised to MinTimeout, and that a longer timeout is
 // unchanged.
 func TestMinTimeout(t *testing.T) {
-	store := &timeoutStore{Memory: newMemory(t), got: make(chan time.Duration, 1)}
-	c := start(t, "unix", server.Config{Store: store, MinTimeout: time.Minute}).dial(t)
-	for asked, want := range map[time.Duration]time.Duration{
-		0: time.Minute, 999 * time.Millisecond: time.Minute, time.Minute: time.Minute, time.Hour: time.Hour,
-		wire.MaxTimeout: wire.MaxTimeout,
-	} {
-		c.want(wire.OK, wire.OpAdd, add(asked.String(), "data", asked))
-		if got := <-store.got; got != want {
-			t.Errorf("requested a timeout of %v, but the store received %v", asked, got)
+	testutil.Bubble(t, func(t *testing.T) {
+		store := &timeoutStore{Memory: newMemory(t), got: make(chan time.Duration, 1)}
+		c := start(t, "unix", server.Config{Store: store, MinTimeout: time.Minute}).dial(t)
+		for asked, want := range map[time.Duration]time.Duration{
+			0: time.Minute, 999 * time.Millisecond: time.Minute, time.Minute: time.Minute, time.Hour: time.Hour,
+			wire.MaxTimeout: wire.MaxTimeout,
+		} {
+			c.want(wire.OK, wire.OpAdd, add(asked.String(), "data", asked))
+			if got := <-store.got; got != want {
+				t.Errorf("requested a timeout of %v, but the store received %v", asked, got)
+			}
 		}
-	}
-	c.want(wire.TimeoutRange, wire.OpAdd, add("x", "data", wire.MaxTimeout+time.Millisecond))
+		c.want(wire.TimeoutRange, wire.OpAdd, add("x", "data", wire.MaxTimeout+time.Millisecond))
+	})
 }
 
 type timeoutStore struct {
@@ -234,51 +241,54 @@ func TestBadConfig(t *testing.T) {
 
 // TestSeveralListeners checks that one server can serve several listeners and a ServeConn connection concurrently.
 func TestSeveralListeners(t *testing.T) {
-	i := start(t, "unix", server.Config{})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	testutil.OK(t, err)
-	served := make(chan error)
-	go func() { served <- i.Serve(l) }()
-	ours, theirs := net.Pipe()
-	go func() { served <- i.ServeConn(theirs) }()
+	testutil.Bubble(t, func(t *testing.T) {
+		i := start(t, "unix", server.Config{})
+		l := testutil.Listen(t, "tcp")
+		served := make(chan error)
+		go func() { served <- i.Serve(l) }()
+		ours, theirs := net.Pipe()
+		go func() { served <- i.ServeConn(theirs) }()
 
-	c := i.dial(t)
-	c.want(wire.OK, wire.OpAdd, add("a", "hello", time.Minute))
-	(&instance{i.Server, l.Addr(), i.log}).dial(t).want(wire.OK, wire.OpHave, []byte("a"))
-	pipe := &client{t, ours, wire.NewReader(ours, wire.Responses)}
-	pipe.want(wire.OK, wire.OpHave, []byte("a"))
-	ours.Close()
-	if err := <-served; err != nil {
-		t.Errorf("ServeConn: %v", err)
-	}
-	i.Close()
-	if err := <-served; err != nil {
-		t.Errorf("Serve: %v", err)
-	}
-	if err := i.Serve(l); err != server.ErrClosed {
-		t.Errorf("Serve after Close: %v", err)
-	}
-	if err := i.ServeConn(theirs); err != server.ErrClosed {
-		t.Errorf("ServeConn after Close: %v", err)
-	}
+		c := i.dial(t)
+		c.want(wire.OK, wire.OpAdd, add("a", "hello", time.Minute))
+		(&instance{i.Server, l.Addr(), i.log}).dial(t).want(wire.OK, wire.OpHave, []byte("a"))
+		pipe := &client{t, ours, wire.NewReader(ours, wire.Responses)}
+		pipe.want(wire.OK, wire.OpHave, []byte("a"))
+		ours.Close()
+		if err := <-served; err != nil {
+			t.Errorf("ServeConn: %v", err)
+		}
+		i.Close()
+		if err := <-served; err != nil {
+			t.Errorf("Serve: %v", err)
+		}
+		if err := i.Serve(l); err != server.ErrClosed {
+			t.Errorf("Serve after Close: %v", err)
+		}
+		if err := i.ServeConn(theirs); err != server.ErrClosed {
+			t.Errorf("ServeConn after Close: %v", err)
+		}
+	})
 }
 
 // TestAcceptErrors checks that Serve retries after a temporary accept error, returns nil on io.EOF, and returns any
 // other error.
 func TestAcceptErrors(t *testing.T) {
-	var log testutil.Buffer
-	s, err := server.New(server.Config{Store: newMemory(t), Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	testutil.OK(t, err)
-	defer s.Close()
-	l := &failingListener{errs: []error{emfile(), emfile(), io.EOF}}
-	if err := s.Serve(l); err != nil || len(l.errs) != 0 {
-		t.Errorf("Serve = %v with %d accept errors left, want nil and 0", err, len(l.errs))
-	}
-	if n := strings.Count(log.String(), "cannot accept"); n != 2 {
-		t.Errorf("got %d log lines, want 2", n)
-	}
-	broken := errors.New("broken")
-	if err := s.Serve(&failingListener{errs: []error{broken}}); err != broken {
-		t.Errorf("%v, want %v", err, broken)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		var log testutil.Buffer
+		s, err := server.New(server.Config{Store: newMemory(t), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		testutil.OK(t, err)
+		defer s.Close()
+		l := &failingListener{errs: []error{emfile(), emfile(), io.EOF}}
+		if err := s.Serve(l); err != nil || len(l.errs) != 0 {
+			t.Errorf("Serve = %v with %d accept errors left, want nil and 0", err, len(l.errs))
+		}
+		if n := strings.Count(log.String(), "cannot accept"); n != 2 {
+			t.Errorf("got %d log lines, want 2", n)
+		}
+		broken := errors.New("broken")
+		if err := s.Serve(&failingListener{errs: []error{broken}}); err != broken {
+			t.Errorf("%v, want %v", err, broken)
+		}
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -16,12 +15,12 @@ import (
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // TestShortConnections checks that when many concurrent clients open a connection per request, each receives the right
 // response and no file descriptor leaks.
 func TestShortConnections(t *testing.T) {
+	testutil.LargeButRaced(t)
 	i := start(t, "async", server.Config{})
 	i.dial(t).want(wire.OK, wire.OpAdd, add("all", "of them", time.Minute))
 	before := descriptors(t)
@@ -61,6 +60,7 @@ func descriptors(t *testing.T) int {
 
 // TestIdleKeepsNothing checks that an idle connection does not retain the buffer of an earlier burst of requests.
 func TestIdleKeepsNothing(t *testing.T) {
+	testutil.Large(t)
 	i := start(t, "async", server.Config{})
 	const requests = 800
 	burst := bytes.Repeat(request(1, wire.OpHave, bytes.Repeat([]byte("x"), 64)), requests)
@@ -89,24 +89,23 @@ func TestIdleKeepsNothing(t *testing.T) {
 
 // TestListenerClosed checks that Serve returns net.ErrClosed if other code closes its listener.
 func TestListenerClosed(t *testing.T) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	testutil.OK(t, err)
-	s, err := server.New(server.Config{Store: asyncAdapter{store.NewMemory(0)}})
-	testutil.OK(t, err)
-	defer s.Close()
-	served := make(chan error)
-	go func() { served <- s.Serve(l) }()
-	nc, err := net.Dial("unix", l.Addr().String())
-	testutil.OK(t, err)
-	defer nc.Close()
-	testutil.Eventually(t, "the connection is accepted", func() bool { return s.Stats().Connections == 1 })
-	l.Close()
-	select {
-	case err := <-served:
-		if !errors.Is(err, net.ErrClosed) {
-			t.Errorf("Serve: %v", err)
+	testutil.Bubble(t, func(t *testing.T) {
+		l := testutil.Listen(t, "unix")
+		s, err := server.New(server.Config{Store: asyncAdapter{newMemory(t)}})
+		testutil.OK(t, err)
+		defer s.Close()
+		served := make(chan error)
+		go func() { served <- s.Serve(l) }()
+		testutil.Dial(t, "unix", l.Addr().String())
+		testutil.Eventually(t, "the connection is accepted", func() bool { return s.Stats().Connections == 1 })
+		l.Close()
+		select {
+		case err := <-served:
+			if !errors.Is(err, net.ErrClosed) {
+				t.Errorf("Serve: %v", err)
+			}
+		case <-time.After(testTimeout):
+			t.Error("Serve did not return after its listener was closed")
 		}
-	case <-time.After(testTimeout):
-		t.Error("Serve did not return after its listener was closed")
-	}
+	})
 }

@@ -12,6 +12,7 @@ import (
 // FuzzDatagram sends arbitrary datagrams. It checks that only a valid GET gets a response, that the response repeats
 // the key, and that the server still serves the next request.
 func FuzzDatagram(f *testing.F) {
+	testutil.Large(f)
 	f.Add(datagram(add, 300, "k", "value"))
 	f.Add(datagram(get, 0, "k", ""))
 	f.Add(datagram(get, 0, "k", "more"))

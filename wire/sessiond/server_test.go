@@ -2,6 +2,7 @@ package sessiond_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/sessiond"
@@ -28,6 +30,9 @@ const (
 // store.
 func start(t testing.TB, cfg sessiond.Config) (*sessiond.Server, netip.AddrPort) {
 	t.Helper()
+	realclock.Check(t)
+	// The defaults could expire on a busy machine.
+	cfg.MaxWait, cfg.RequestTimeout = cmp.Or(cfg.MaxWait, testutil.Timeout), testutil.Timeout
 	if cfg.Store == nil {
 		m := store.NewMemory(0)
 		t.Cleanup(func() { m.Close() })
@@ -91,7 +96,21 @@ func (c client) want(key, value string) {
 	}
 }
 
-func TestSessions(t *testing.T) {
+// TestOverUDP runs on real sockets, because the server takes a *net.UDPConn. No subtest depends on how long a step
+// takes.
+func TestOverUDP(t *testing.T) {
+	realclock.Check(t)
+	t.Run("Sessions", testSessions)
+	t.Run("Remove", testRemove)
+	t.Run("Timeout", testTimeout)
+	t.Run("MalformedDatagrams", testMalformedDatagrams)
+	t.Run("Overload", testOverload)
+	t.Run("Failure", testFailure)
+	t.Run("DisallowedClients", testDisallowedClients)
+	t.Run("Config", testConfig)
+}
+
+func testSessions(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	for name, s := range map[string]store.Store{"memory": m, "waiting": struct{ store.Store }{m}} {
@@ -115,7 +134,7 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-func TestRemove(t *testing.T) {
+func testRemove(t *testing.T) {
 	_, addr := start(t, sessiond.Config{AllowRemove: true})
 	p := dial(t, addr)
 	p.send(add, 300, "short", "value")
@@ -126,8 +145,8 @@ func TestRemove(t *testing.T) {
 	p.want("short", "")
 }
 
-// TestTimeout checks that the timeout field of a NEW request is interpreted as seconds.
-func TestTimeout(t *testing.T) {
+// testTimeout checks that the timeout field of a NEW request is interpreted as seconds.
+func testTimeout(t *testing.T) {
 	s := ttlRecorder{timeouts: make(chan time.Duration, 1)}
 	_, addr := start(t, sessiond.Config{Store: s})
 	dial(t, addr).send(add, 64800, "a", "value")
@@ -147,8 +166,8 @@ func (r ttlRecorder) Add(_ context.Context, _, _ []byte, timeout time.Duration) 
 	return nil
 }
 
-// TestMalformedDatagrams checks that malformed datagrams are counted and get no response at all.
-func TestMalformedDatagrams(t *testing.T) {
+// testMalformedDatagrams checks that malformed datagrams are counted and get no response at all.
+func testMalformedDatagrams(t *testing.T) {
 	s, addr := start(t, sessiond.Config{})
 	p := dial(t, addr)
 	whole := datagram(get, 0, "k", "")
@@ -189,6 +208,7 @@ func (h hangingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 // TestStaleRequestsAreDropped checks that requests queued for longer than MaxWait while the server was blocked are
 // dropped. Their clients have given up, and their data may be outdated.
 func TestStaleRequestsAreDropped(t *testing.T) {
+	testutil.Large(t)
 	testutil.NeedsLinux(t, "the arrival times of datagrams")
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -224,9 +244,9 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 	})
 }
 
-// TestOverload checks that requests beyond MaxRequests are dropped, and that the admitted requests still get their
+// testOverload checks that requests beyond MaxRequests are dropped, and that the admitted requests still get their
 // responses.
-func TestOverload(t *testing.T) {
+func testOverload(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	h := hangingStore{m, make(chan struct{}, 10), make(chan struct{})}
@@ -245,9 +265,9 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// TestFailure checks that a store error is counted and is reported to the client as a miss, so that stunnel can start a
+// testFailure checks that a store error is counted and is reported to the client as a miss, so that stunnel can start a
 // full handshake without waiting.
-func TestFailure(t *testing.T) {
+func testFailure(t *testing.T) {
 	m := store.NewMemory(0)
 	s, addr := start(t, sessiond.Config{Store: m})
 	m.Close()
@@ -265,9 +285,9 @@ func TestFailure(t *testing.T) {
 	}
 }
 
-// TestDisallowedClients checks that requests from outside Config.Clients are dropped, and that requests from inside get
+// testDisallowedClients checks that requests from outside Config.Clients are dropped, and that requests from inside get
 // a response.
-func TestDisallowedClients(t *testing.T) {
+func testDisallowedClients(t *testing.T) {
 	testutil.NeedsLinux(t, "a second loopback address")
 	s, addr := start(t, sessiond.Config{Clients: []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}})
 	dial(t, addr).send(get, 0, "k", "")
@@ -282,7 +302,7 @@ func TestDisallowedClients(t *testing.T) {
 	p.want("k", "")
 }
 
-func TestConfig(t *testing.T) {
+func testConfig(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	for _, cfg := range []sessiond.Config{{}, {Store: m, MaxWait: -1}, {Store: m, MaxRequests: -1}} {

@@ -17,6 +17,7 @@ import (
 
 // TestStunnel checks that a TLS session created through one stunnel process can be resumed through another.
 func TestStunnel(t *testing.T) {
+	testutil.Large(t)
 	testutil.Needs(t, "stunnel4", "openssl")
 	dir := t.TempDir()
 	certificate := filepath.Join(dir, "cert.pem")

@@ -34,7 +34,7 @@ func TestExpiring(t *testing.T) {
 		put("b", 0)
 		put("c", 0)
 		want(2)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want(1)
 		testutil.OK(t, m.Clear(t.Context()))
 		want(0)

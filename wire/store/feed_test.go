@@ -112,7 +112,7 @@ func TestWatchEnds(t *testing.T) {
 			if !slices.Equal(got, []string{"one", "two", ""}) {
 				t.Errorf("before %v, got %q", want, got)
 			}
-			time.Sleep(time.Second) // let the publisher finish
+			synctest.Sleep(time.Second) // let the publisher finish
 		})
 	}
 }

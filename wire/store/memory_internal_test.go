@@ -30,18 +30,15 @@ func TestMemoryReclaimsExpired(t *testing.T) {
 		add("late", 10, time.Hour)
 		add("many", 3*sweepBatch, time.Minute)
 		add("soon", 10, 3*time.Second)
-		time.Sleep(4 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(4 * time.Second)
 		if n := held(); n != 10+3*sweepBatch {
 			t.Errorf("got %d items after 4 s, want only the unexpired ones", n)
 		}
-		time.Sleep(57 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(57 * time.Second)
 		if n := held(); n != 10 {
 			t.Errorf("got %d items after 61 s, want 10", n)
 		}
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if n := held(); n != 0 || m.nextToExpire() != nil {
 			t.Errorf("got %d items after all expired, want 0", n)
 		}

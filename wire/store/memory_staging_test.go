@@ -69,7 +69,7 @@ func TestStagedTreesAreBounded(t *testing.T) {
 			}
 		}
 		fill()
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		wantNoPages("after the TTL")
 		fill()
 		testutil.OK(t, m.Clear(background))

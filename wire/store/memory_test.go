@@ -81,13 +81,13 @@ func TestMemoryCountsWhatItDrops(t *testing.T) {
 		is(0, 1)
 		testutil.OK(t, m.Remove(background, []byte("b")))
 		mustAdd(t, m, "a", time.Second)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		mustAdd(t, m, "a", time.Second) // replaces a session that has expired
 		is(1, 1)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		mustAdd(t, m, "d", time.Hour) // the store is full, but removes an expired session instead of evicting
 		is(2, 1)
-		time.Sleep(2 * time.Hour)
+		synctest.Sleep(2 * time.Hour)
 		m.Len()
 		is(4, 1)
 	})
@@ -101,11 +101,11 @@ func TestMemoryExpiry(t *testing.T) {
 		id := []byte("id")
 		mustAdd(t, m, "id", time.Second)
 		mustAdd(t, m, "week", wire.MaxTimeout)
-		time.Sleep(time.Second - 1)
+		synctest.Sleep(time.Second - 1)
 		if !has(m, "id") || m.Len() != 2 {
 			t.Fatal("the session expired too early")
 		}
-		time.Sleep(time.Nanosecond)
+		synctest.Sleep(time.Nanosecond)
 		_, err := m.Get(background, id)
 		for _, err := range []error{err, m.Remove(background, id), m.Have(background, id)} {
 			if err != wire.NotOK {
@@ -120,7 +120,7 @@ func TestMemoryExpiry(t *testing.T) {
 		if !has(m, "id") {
 			t.Error("a session that replaced an expired one is missing")
 		}
-		time.Sleep(wire.MaxTimeout)
+		synctest.Sleep(wire.MaxTimeout)
 		if n := m.Len(); n != 0 {
 			t.Errorf("%d sessions", n)
 		}
@@ -176,7 +176,7 @@ func TestMemoryModel(t *testing.T) {
 		var model []session // in insertion order
 		random := rand.New(rand.NewPCG(1, 2))
 		for step := range 20000 {
-			time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond)
+			synctest.Sleep(time.Duration(random.IntN(20)) * time.Millisecond)
 			now := time.Now()
 			model = slices.DeleteFunc(model, func(s session) bool { return !s.expiry.After(now) })
 			id := fmt.Sprint(random.IntN(60))
@@ -228,32 +228,34 @@ func TestMemoryModel(t *testing.T) {
 }
 
 func TestMemoryConcurrency(t *testing.T) {
-	m := store.NewMemory(50)
-	defer m.Close()
-	var wg sync.WaitGroup
-	for w := range 8 {
-		wg.Go(func() {
-			for n := range 2000 {
-				id := fmt.Append(nil, (n*7+w)%100)
-				switch n % 5 {
-				case 0, 1:
-					m.Add(background, id, id, time.Duration(n%3)*time.Millisecond)
-				case 2:
-					m.Remove(background, id)
-				case 3:
-					m.Len()
-				default:
-					if data, err := m.Get(background, id); err == nil && !bytes.Equal(data, id) {
-						t.Error("other data")
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(50)
+		defer m.Close()
+		var wg sync.WaitGroup
+		for w := range 8 {
+			wg.Go(func() {
+				for n := range 2000 {
+					id := fmt.Append(nil, (n*7+w)%100)
+					switch n % 5 {
+					case 0, 1:
+						m.Add(background, id, id, time.Duration(n%3)*time.Millisecond)
+					case 2:
+						m.Remove(background, id)
+					case 3:
+						m.Len()
+					default:
+						if data, err := m.Get(background, id); err == nil && !bytes.Equal(data, id) {
+							t.Error("other data")
+						}
 					}
 				}
-			}
-		})
-	}
-	wg.Wait()
-	if n := m.Len(); n > 50 {
-		t.Errorf("%d sessions", n)
-	}
+			})
+		}
+		wg.Wait()
+		if n := m.Len(); n > 50 {
+			t.Errorf("%d sessions", n)
+		}
+	})
 }
 
 func BenchmarkMemory(b *testing.B) {

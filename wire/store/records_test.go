@@ -19,15 +19,17 @@ import (
 )
 
 func TestMemoryRecords(t *testing.T) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	storetest.Records(t, m)
-	storetest.Keyspace(t, m)
-	storetest.Wide(t, m)
-	storetest.Feed(t, m)
-	if n := m.Len(); n != 0 {
-		t.Errorf("%d items are left", n)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		storetest.Records(t, m)
+		storetest.Keyspace(t, m)
+		storetest.Wide(t, m)
+		storetest.Feed(t, m)
+		if n := m.Len(); n != 0 {
+			t.Errorf("%d items are left", n)
+		}
+	})
 }
 
 // TestMemoryLimitOfRecords checks that a full store evicts records only when no session is left. Records that expire
@@ -64,7 +66,7 @@ func TestMemoryLimitOfRecords(t *testing.T) {
 		if !there("lock") || !there("young") || has(m, "session") {
 			t.Error("the session was not evicted first")
 		}
-		time.Sleep(1000 * time.Hour)
+		synctest.Sleep(1000 * time.Hour)
 		if !there("young") || m.Len() != 1 {
 			t.Error("a record without an expiry has expired")
 		}
@@ -140,42 +142,44 @@ func (c countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond 
 // TestTurns checks that Turns, a per-key lock for read-modify-write updates, lets concurrent updates of one key succeed
 // without retries and without losing an update.
 func TestTurns(t *testing.T) {
-	m := store.NewMemory(0)
-	defer m.Close()
-	s, turns := countingStore{m, new(atomic.Int64)}, store.NewTurns()
-	more := func(old *wire.Record) (*wire.Record, error) {
-		if old == nil {
-			return new(wire.Record), nil
-		}
-		return &wire.Record{Value: append(bytes.Clone(old.Value), 'x')}, nil
-	}
-	var callers sync.WaitGroup
-	for range 8 {
-		callers.Go(func() {
-			for range 100 {
-				if _, err := turns.Update(background, s, []byte("k"), more); err != nil {
-					t.Error(err)
-				}
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		s, turns := countingStore{m, new(atomic.Int64)}, store.NewTurns()
+		more := func(old *wire.Record) (*wire.Record, error) {
+			if old == nil {
+				return new(wire.Record), nil
 			}
-		})
-	}
-	callers.Wait()
-	r, err := m.Load(background, []byte("k"), true)
-	if n := s.puts.Load(); n > 800 || len(r.Value) != 799 || err != nil {
-		t.Errorf("%d Puts for 800 updates, which have made %d bytes, %v", n, len(r.Value), err)
-	}
-
-	// While one update of a key is running, a second update waits. The second update must give up if its context is
-	// canceled.
-	_, err = turns.Update(background, s, []byte("k"), func(*wire.Record) (*wire.Record, error) {
-		ctx, cancel := context.WithCancel(background)
-		cancel()
-		if _, err := turns.Update(ctx, s, []byte("k"), more); err != wire.Disconnected {
-			t.Errorf("canceled update waiting for the key lock: got %v, want Disconnected", err)
+			return &wire.Record{Value: append(bytes.Clone(old.Value), 'x')}, nil
 		}
-		return nil, nil
+		var callers sync.WaitGroup
+		for range 8 {
+			callers.Go(func() {
+				for range 100 {
+					if _, err := turns.Update(background, s, []byte("k"), more); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		callers.Wait()
+		r, err := m.Load(background, []byte("k"), true)
+		if n := s.puts.Load(); n > 800 || len(r.Value) != 799 || err != nil {
+			t.Errorf("%d Puts for 800 updates, which have made %d bytes, %v", n, len(r.Value), err)
+		}
+
+		// While one update of a key is running, a second update waits. The second update must give up if its context is
+		// canceled.
+		_, err = turns.Update(background, s, []byte("k"), func(*wire.Record) (*wire.Record, error) {
+			ctx, cancel := context.WithCancel(background)
+			cancel()
+			if _, err := turns.Update(ctx, s, []byte("k"), more); err != wire.Disconnected {
+				t.Errorf("canceled update waiting for the key lock: got %v, want Disconnected", err)
+			}
+			return nil, nil
+		})
+		testutil.OK(t, err)
 	})
-	testutil.OK(t, err)
 }
 
 // TestMemoryVersionsAcrossRestarts checks that a new Memory never reuses the versions of an earlier one, so that a
@@ -193,7 +197,7 @@ func TestMemoryVersionsAcrossRestarts(t *testing.T) {
 				seen[version] = true
 			}
 			m.Close()
-			time.Sleep(time.Millisecond) // simulate the time that a restart takes
+			synctest.Sleep(time.Millisecond) // simulate the time that a restart takes
 		}
 	})
 }

@@ -202,12 +202,12 @@ func TestTurnsDeadlines(t *testing.T) {
 			return u.update(ctx, increment)
 		}
 		gone, short, long := within(time.Second), within(3*time.Second), within(time.Hour)
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if c := <-gone; c.err != wire.Disconnected || c.value != "" {
 			t.Errorf("the first: %+v", c)
 		}
 		u.gate <- nil
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		u.gate <- nil
 		if a, b := <-short, <-long; a.value != "11" || b.value != "12" || a.err != nil || b.err != nil {
 			t.Errorf("%+v, %+v", a, b)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -163,7 +164,7 @@ func TestLifetimes(t *testing.T) {
 					if err := write(t.Context(), s, key, l.set); !errors.Is(err, l.wantErr) {
 						t.Errorf("%s: got the error %v, want %v", key, err, l.wantErr)
 					}
-					time.Sleep(5 * time.Millisecond) // The shortest TTL ends on the fake clock.
+					synctest.Sleep(5 * time.Millisecond) // The shortest TTL ends on the fake clock.
 					wantTTL(t, s, key, l.after(before))
 				}
 			}

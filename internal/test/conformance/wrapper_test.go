@@ -3,6 +3,7 @@ package conformance
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -27,14 +28,14 @@ func TestProxyStaysWithWrappedCluster(t *testing.T) {
 			list = append(list, at)
 		}
 		p := startProxy(t, list...)
-		time.Sleep(proxy.DefaultTimeout) // On the fake clock, the proxy learns every server's cluster ID.
+		synctest.Sleep(proxy.DefaultTimeout) // On the fake clock, the proxy learns every server's cluster ID.
 		if err := p.Have(t.Context(), id); !errors.Is(err, wire.NotOK) {
 			t.Fatalf("before the outage: got %v, want NotOK", err)
 		}
 		for _, s := range servers[:3] {
 			s.Close()
 		}
-		time.Sleep(proxy.DefaultTimeout)
+		synctest.Sleep(proxy.DefaultTimeout)
 		if err := p.Have(t.Context(), id); !errors.Is(err, wire.Disconnected) {
 			t.Errorf("asking for the other cluster's session in an outage: got %v, want Disconnected", err)
 		}

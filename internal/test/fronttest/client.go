@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
 )
@@ -33,6 +35,18 @@ func (c Client) Send(s string) {
 	c.Helper()
 	_, err := io.WriteString(c, s)
 	testutil.OK(c, err)
+}
+
+// Stream sends count copies of chunk, and lets the server read each before it sends the next. The in-memory network
+// then allocates no large buffer, which [Allocated] would count. Stream works only in a [testutil.Bubble].
+func (c Client) Stream(chunk []byte, count int) error {
+	for range count {
+		if _, err := c.Write(chunk); err != nil {
+			return err
+		}
+		synctest.Sleep(time.Millisecond)
+	}
+	return nil
 }
 
 // CloseWrite closes the sending side of the connection, so that the server reads EOF.

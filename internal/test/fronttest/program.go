@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
@@ -20,6 +21,7 @@ var versions = map[string]string{"memcached": "memcached 1.6.18", "redis-server"
 // arguments for a given loopback port.
 func Start(t *testing.T, program string, args func(port string) []string) (addr string) {
 	t.Helper()
+	realclock.Check(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
 		return ""

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -17,6 +18,20 @@ import (
 //   - an asynchronous store that uses callbacks
 func Wrap(m *store.Memory) []store.Records {
 	return []store.Records{m, Waiting(m), callbackStore{waiting{m, m}}}
+}
+
+// EachKind runs test once for each kind of store that [Wrap] returns, with an empty store. It uses
+// [testutil.SerialBubble], so test may measure the memory of the process.
+func EachKind(t *testing.T, test func(t *testing.T, s store.Records)) {
+	for kind, name := range []string{"prompt", "waiting", "async"} {
+		t.Run(name, func(t *testing.T) {
+			testutil.SerialBubble(t, func(t *testing.T) {
+				m := store.NewMemory(0)
+				t.Cleanup(func() { m.Close() })
+				test(t, Wrap(m)[kind])
+			})
+		})
+	}
 }
 
 // Waiting wraps m so that a server treats it as a blocking store, although it responds from memory.
@@ -136,6 +151,7 @@ func (s *Slow) WantInOrder(t *testing.T, keys ...string) {
 	t.Helper()
 	for _, key := range keys {
 		c := <-s.Calls
+		synctest.Wait()
 		if c.Key != key || len(s.Calls) > 0 {
 			t.Errorf("got a call for %q and %d concurrent calls, want only one for %q", c.Key, len(s.Calls), key)
 		}
@@ -164,17 +180,10 @@ func (a async) Start(r *store.Request, deadline time.Time, done store.Completion
 	callBack(a.Slow, r, deadline, done)
 }
 
-// SlowlyInBubble runs test twice with a store whose timing the test controls, like [Slowly], but on the fake clock of a
-// [testutil.Bubble]. Use it to test timeouts.
-func SlowlyInBubble(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
+// Slowly runs test twice in a [testutil.Bubble] with a [Slow] store, whose calls block until the test releases them.
+// The first run uses the store's blocking interface, and the second its asynchronous interface. The test releases calls
+// through s, and must give its last argument to the server as the store.
+func Slowly(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	testutil.RunBubble(t, "waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	testutil.RunBubble(t, "async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
-}
-
-// Slowly runs test twice with a [Slow] store, whose calls block until the test releases them. The first run uses the
-// store's blocking interface, and the second its asynchronous interface. The test releases calls through s, and must
-// give its last argument to the server as the store.
-func Slowly(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
-	t.Run("waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
-	t.Run("async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
 }

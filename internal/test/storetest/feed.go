@@ -20,12 +20,12 @@ import (
 // Feed runs the conformance tests for [store.Feed]. The store must have no records, and is left without records. All
 // clients must access the same store, implement store.Feed, and be allowed to watch sessions.
 func Feed(t *testing.T, clients ...store.Keyspace) {
-	t.Run("FeedKinds", func(t *testing.T) { feedKinds(t, clients) })
-	t.Run("FeedFilters", func(t *testing.T) { feedFilters(t, clients) })
-	t.Run("FeedNotifications", func(t *testing.T) { feedNotifications(t, clients) })
-	t.Run("FeedExpiry", func(t *testing.T) { feedExpiry(t, clients) })
-	t.Run("FeedPaging", func(t *testing.T) { feedPaging(t, clients) })
-	t.Run("FeedRefusals", func(t *testing.T) { feedRefusals(t, clients) })
+	step(t, "FeedKinds", func(t *testing.T) { feedKinds(t, clients) })
+	step(t, "FeedFilters", func(t *testing.T) { feedFilters(t, clients) })
+	step(t, "FeedNotifications", func(t *testing.T) { feedNotifications(t, clients) })
+	step(t, "FeedExpiry", func(t *testing.T) { feedExpiry(t, clients) })
+	step(t, "FeedPaging", func(t *testing.T) { feedPaging(t, clients) })
+	step(t, "FeedRefusals", func(t *testing.T) { feedRefusals(t, clients) })
 	empty(t, clients[0])
 }
 

@@ -20,13 +20,13 @@ import (
 // Keyspace runs the conformance tests for [store.Keyspace]. The store must be empty, and is left empty. All clients
 // must access the same store; requests go to each client in turn. Keyspace does not run the tests of [Records].
 func Keyspace(t *testing.T, clients ...store.Keyspace) {
-	t.Run("Model", func(t *testing.T) { commits(t, clients) })
-	t.Run("AllOrNothing", func(t *testing.T) { allOrNothing(t, clients) })
-	t.Run("Types", func(t *testing.T) { types(t, clients[0]) })
-	t.Run("Large", func(t *testing.T) { large(t, clients[0]) })
-	t.Run("Scan", func(t *testing.T) { scan(t, clients) })
-	t.Run("ScanAll", func(t *testing.T) { scanAll(t, clients) })
-	t.Run("KeySet", func(t *testing.T) { keySet(t, clients) })
+	step(t, "Model", func(t *testing.T) { commits(t, clients) })
+	step(t, "AllOrNothing", func(t *testing.T) { allOrNothing(t, clients) })
+	step(t, "Types", func(t *testing.T) { types(t, clients[0]) })
+	step(t, "Large", func(t *testing.T) { large(t, clients[0]) })
+	step(t, "Scan", func(t *testing.T) { scan(t, clients) })
+	step(t, "ScanAll", func(t *testing.T) { scanAll(t, clients) })
+	step(t, "KeySet", func(t *testing.T) { keySet(t, clients) })
 	empty(t, clients[0])
 }
 

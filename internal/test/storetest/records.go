@@ -21,14 +21,14 @@ import (
 // Records runs the conformance tests for [store.Records]. The store must be empty. All clients must access the same
 // store, as the nodes of one cluster do; requests go to each client in turn.
 func Records(t *testing.T, clients ...store.Records) {
-	t.Run("Model", func(t *testing.T) { model(t, clients) })
-	t.Run("Namespaces", func(t *testing.T) { namespaces(t, clients[0]) })
-	t.Run("Together", func(t *testing.T) { sequences(t, clients) })
-	t.Run("Update", func(t *testing.T) { update(t, clients) })
-	t.Run("Append", func(t *testing.T) { ConcurrentAppends(t, clients[0]) })
-	t.Run("KeepExpiry", func(t *testing.T) { keepExpiry(t, clients[0]) })
-	t.Run("VersionWithoutIf", func(t *testing.T) { versionWithoutIf(t, clients) })
-	t.Run("Bounds", func(t *testing.T) { bounds(t, clients[0]) })
+	step(t, "Model", func(t *testing.T) { model(t, clients) })
+	step(t, "Namespaces", func(t *testing.T) { namespaces(t, clients[0]) })
+	step(t, "Together", func(t *testing.T) { sequences(t, clients) })
+	step(t, "Update", func(t *testing.T) { update(t, clients) })
+	step(t, "Append", func(t *testing.T) { ConcurrentAppends(t, clients[0]) })
+	step(t, "KeepExpiry", func(t *testing.T) { keepExpiry(t, clients[0]) })
+	step(t, "VersionWithoutIf", func(t *testing.T) { versionWithoutIf(t, clients) })
+	step(t, "Bounds", func(t *testing.T) { bounds(t, clients[0]) })
 }
 
 // model executes random requests on a few keys, and compares each result with an in-memory model.
@@ -170,7 +170,8 @@ func sequences(t *testing.T, clients []store.Records) {
 	for i := range 60 {
 		s := optional.Of(clients[i%len(clients)]).Sequencer
 		if s == nil {
-			t.Skip("the store does not implement Sequencer")
+			t.Log("the store does not implement Sequencer")
+			return
 		}
 		rs := make([]*store.Request, 1+rng.IntN(20))
 		for j := range rs {
@@ -261,6 +262,7 @@ func update(t *testing.T, clients []store.Records) {
 		if time.Since(began) > testutil.Timeout {
 			t.Fatal("a repeatedly updated record never expired")
 		}
+		time.Sleep(700 * time.Microsecond) // A fake clock advances only while the test waits.
 	}
 	gone := func(*wire.Record) (*wire.Record, error) { return nil, nil }
 	for range 2 {
@@ -375,11 +377,11 @@ func bounds(t *testing.T, s store.Records) {
 	if _, err := s.Put(ctx, key, wire.Record{Timeout: time.Millisecond}, wire.Condition{}); err != nil {
 		t.Fatal(err)
 	}
-	for {
-		if _, err := s.Load(ctx, key, false); err == wire.NotOK {
-			break
-		} else if err != nil {
+	testutil.Eventually(t, "the record has expired", func() bool {
+		_, err := s.Load(ctx, key, false)
+		if err != nil && err != wire.NotOK {
 			t.Fatal(err)
 		}
-	}
+		return err == wire.NotOK
+	})
 }

@@ -23,13 +23,13 @@ func Wide(t *testing.T, clients ...store.Keyspace) {
 		}
 	}
 	writer, reader := clients[0], clients[len(clients)-1]
-	t.Run("Ownership", func(t *testing.T) { ownership(t, writer, reader) })
-	t.Run("Flat", func(t *testing.T) { flat(t, writer, reader) })
-	t.Run("Keys", func(t *testing.T) { wideKeys(t, writer, reader) })
-	t.Run("ExactExpiry", func(t *testing.T) { exactExpiry(t, writer, reader) })
-	t.Run("Touch", func(t *testing.T) { touch(t, writer, reader) })
-	t.Run("StagedCommit", func(t *testing.T) { stagedCommit(t, writer, reader) })
-	t.Run("ManyParts", func(t *testing.T) { manyParts(t, writer, reader) })
+	step(t, "Ownership", func(t *testing.T) { ownership(t, writer, reader) })
+	step(t, "Flat", func(t *testing.T) { flat(t, writer, reader) })
+	step(t, "Keys", func(t *testing.T) { wideKeys(t, writer, reader) })
+	step(t, "ExactExpiry", func(t *testing.T) { exactExpiry(t, writer, reader) })
+	step(t, "Touch", func(t *testing.T) { touch(t, writer, reader) })
+	step(t, "StagedCommit", func(t *testing.T) { stagedCommit(t, writer, reader) })
+	step(t, "ManyParts", func(t *testing.T) { manyParts(t, writer, reader) })
 }
 
 // exactExpiry checks that a store keeps an exact expiry time that is close to the result of the TTL, and otherwise

@@ -16,26 +16,28 @@ import (
 
 // TestResumedClientsAreVerified offers one service's session to services with other rules.
 func TestResumedClientsAreVerified(t *testing.T) {
-	t.Parallel()
-	memory := store.NewMemory(0)
-	defer memory.Close()
-	keys := tlsresume.Follow(memory, "web", nil)
-	defer keys.Close()
-	sessions := &tlsresume.Sessions{Store: memory, Budget: testutil.Timeout}
-	perClient := func(c *tls.Config) *tls.Config {
-		return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c, nil }}
-	}
-	for mechanism, share := range map[string]func(*tls.Config) *tls.Config{
-		"keys":                keys.Config,
-		"sessions":            sessions.Config,
-		"keys per client":     func(c *tls.Config) *tls.Config { return keys.Config(perClient(c)) },
-		"sessions per client": func(c *tls.Config) *tls.Config { return sessions.Config(perClient(c)) },
-	} {
-		for name, version := range versions {
-			t.Run(mechanism+"/"+name, func(t *testing.T) { checkResumedClients(t, share, version) })
-			t.Run(mechanism+"/"+name+"/revoked", func(t *testing.T) { checkRevokedClient(t, share, version) })
+	testutil.Bubble(t, func(t *testing.T) {
+		memory := store.NewMemory(0)
+		defer memory.Close()
+		keys := tlsresume.Follow(memory, "web", nil)
+		defer keys.Close()
+		sessions := &tlsresume.Sessions{Store: memory, Budget: testutil.Timeout}
+		perClient := func(c *tls.Config) *tls.Config {
+			return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c, nil }}
 		}
-	}
+		for mechanism, share := range map[string]func(*tls.Config) *tls.Config{
+			"keys":                keys.Config,
+			"sessions":            sessions.Config,
+			"keys per client":     func(c *tls.Config) *tls.Config { return keys.Config(perClient(c)) },
+			"sessions per client": func(c *tls.Config) *tls.Config { return sessions.Config(perClient(c)) },
+		} {
+			for name, version := range versions {
+				t.Logf("checking %s with %s", mechanism, name)
+				checkResumedClients(t, share, version)
+				checkRevokedClient(t, share, version)
+			}
+		}
+	})
 }
 
 func checkResumedClients(t *testing.T, share func(*tls.Config) *tls.Config, version uint16) {

@@ -81,23 +81,25 @@ func TestRunsAreIsolated(t *testing.T) {
 // TestConcurrentRuns checks that scripts return correct results when they run concurrently and share libraries and
 // compiled code.
 func TestConcurrentRuns(t *testing.T) {
-	r := script.New("7.0.15", 256<<20)
-	var all sync.WaitGroup
-	for i := range 16 {
-		all.Go(func() {
-			for j := range 50 {
-				text := fmt.Sprintf(`local n = 0
+	testutil.Bubble(t, func(t *testing.T) {
+		r := script.New("7.0.15", 256<<20)
+		var all sync.WaitGroup
+		for i := range 16 {
+			all.Go(func() {
+				for j := range 50 {
+					text := fmt.Sprintf(`local n = 0
 					for k, v in pairs(string) do n = n + 1 end
 					local c = coroutine.wrap(function(a) coroutine.yield(a) end)
 					return {c(%d), redis.call('x'), ('%%d'):format(5), cjson.encode({n > 10})}`, j%10)
-				want := fmt.Sprintf("*4\r\n:%d\r\n:%d\r\n$1\r\n5\r\n$6\r\n[true]\r\n", j%10, i)
-				if got := run(t, r, text, fmt.Sprintf(":%d\r\n", i)); got != want {
-					t.Errorf("got %q, want %q", got, want)
+					want := fmt.Sprintf("*4\r\n:%d\r\n:%d\r\n$1\r\n5\r\n$6\r\n[true]\r\n", j%10, i)
+					if got := run(t, r, text, fmt.Sprintf(":%d\r\n", i)); got != want {
+						t.Errorf("got %q, want %q", got, want)
+					}
 				}
-			}
-		})
-	}
-	all.Wait()
+			})
+		}
+		all.Wait()
+	})
 }
 
 // TestBounds checks that the step and memory limits also cover the encoding of a script's reply and the libraries that
