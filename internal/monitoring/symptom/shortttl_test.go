@@ -54,8 +54,7 @@ func TestShortTTLCountsOnlyRecentSessions(t *testing.T) {
 
 func TestProxyReportsShortTTLs(t *testing.T) {
 	node := NewTracker()
-	report := EncodeReport([]Symptom{{Cause: ShortTTL}}, Validity{})
-	node.Receive(nil, "web1", []byte(strings.TrimPrefix(report, ReportPrefix)))
+	send(node, 1, "web1", EncodeReport([]Symptom{{Cause: ShortTTL}}, Validity{}))
 	got := node.Warnings()[KindShortTTL]
 	if len(got) != 1 || !strings.HasPrefix(got[0], "proxy web1: ") || !strings.Contains(got[0], "-mintimeout") {
 		t.Errorf("got the warnings %q", got)
