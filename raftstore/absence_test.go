@@ -2,6 +2,7 @@ package raftstore_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -13,7 +14,7 @@ import (
 // wantLeaderThroughout checks that none of the nodes reports the lack of a leader during the time d.
 func wantLeaderThroughout(t *testing.T, d time.Duration, nodes ...*testcluster.Node) {
 	t.Helper()
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(d); time.Now().Before(end); synctest.Sleep(50 * time.Millisecond) {
 		for _, n := range nodes {
 			if since := n.Optional().Member.LeaderlessSince(); !since.IsZero() {
 				t.Fatalf("%s reports no leader for %v", n.Config.Name, time.Since(since))

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -61,7 +62,7 @@ func TestThreeApplications(t *testing.T) {
 				}
 			})
 			for pages.Load() < 1200 && !t.Failed() {
-				time.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 			}
 
 			const users = 80
@@ -83,7 +84,7 @@ func TestThreeApplications(t *testing.T) {
 					})
 				}
 				testutil.OK(t, shop.Proxy.Add(s.Context(), fmt.Append(nil, i), []byte(page), 5*time.Minute))
-				time.Sleep(100 * time.Millisecond) // The cache turns over completely while the users arrive.
+				synctest.Sleep(100 * time.Millisecond) // The cache turns over completely while the users arrive.
 			}
 			logins.Want("DBSIZE", fmt.Sprint(users))
 			queue.Want("DBSIZE", fmt.Sprint(users))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/fronttest"
@@ -117,7 +118,7 @@ func TestFlushLogIsBoundedPerDatabase(t *testing.T) {
 		}
 		const by = `db=1 by="this program or its administrator"`
 		for _, want := range []string{by + " suppressed=15", by} {
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			if got := flush(1); !slices.Equal(got, []string{want}) {
 				t.Errorf("after a minute: got %q, want %q", got, want)
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/recorded"
@@ -106,7 +107,7 @@ func TestResealingChangesTheLayout(t *testing.T) {
 	testutil.Large(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		// Let the recorded sessions expire, because only records are encrypted again.
-		time.Sleep(time.Until(recorded.Time.Add(wire.MaxTimeout + time.Hour)))
+		synctest.Sleep(time.Until(recorded.Time.Add(wire.MaxTimeout + time.Hour)))
 		keys := rafttest.NewKeyring(t, time.Hour)
 		c := startInOldLayout(t, "three-plain", keys.Install)
 		for rings := 1; rings <= 2; rings++ {

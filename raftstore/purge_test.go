@@ -113,7 +113,7 @@ func testPurge(t *testing.T, c *testcluster.Cluster) {
 	r.Want("+OK\r\n+OK\r\n:2\r\n+OK\r\n:0\r\n+OK\r\n+OK\r\n")
 	testutil.OK(t, leader.Add(rafttest.Ctx(t), []byte(erasedUser), []byte(erasedUser), time.Hour))
 	flushStateFiles(t, c)
-	time.Sleep(ttl) // on the fake clock
+	synctest.Sleep(ttl) // on the fake clock
 	_, err := leader.Commit(rafttest.Ctx(t), []wire.Part{{Do: wire.DoEmpty, DB: 1}})
 	testutil.OK(t, err)
 	r.Send("SELECT 0\r\nSET overwritten bob\r\nHDEL hash ALICE\r\nGETDEL popped:ALICE\r\nDEL ALICE\r\n")
@@ -203,7 +203,7 @@ func TestPurgeDuringARestore(t *testing.T) {
 		testutil.OK(t, n.Stage(rafttest.Ctx(t), nil))
 		stageRecord(erasedUser)
 		result := startPurge(t.Context(), n)
-		time.Sleep(100 * time.Second) // on the fake clock
+		synctest.Sleep(100 * time.Second) // on the fake clock
 		stageRecord("another")
 		wantPurgeError(t, <-result, raftstore.ErrBusy, "a restore or a large transaction is still running")
 		wantPurged(t, n)
@@ -353,7 +353,7 @@ func TestPurgeWaitsForASlowFollower(t *testing.T) {
 		deleteUser(t, leader)
 		deletion := leader.Status().LastIndex
 		result := startPurge(t.Context(), leader)
-		time.Sleep(10 * time.Second) // on the fake clock
+		synctest.Sleep(10 * time.Second) // on the fake clock
 		if first := leader.Status().LogFirst; first > deletion {
 			t.Errorf("the log begins at %d, but the follower has not applied entry %d", first, deletion)
 		}

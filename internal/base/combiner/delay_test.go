@@ -35,8 +35,7 @@ func meanLatency(t *testing.T, roundTrip time.Duration, clients clientMix) float
 			total.Add(int64(time.Since(began)))
 		})
 		wg.Wait()
-		time.Sleep(batchTime) // The last delay times out.
-		synctest.Wait()
+		synctest.Sleep(batchTime) // The last delay times out.
 		for i := range c.locks.shards {
 			if n := len(c.locks.shards[i].inUse); n > 0 {
 				t.Errorf("shard %d still has %d locks", i, n)

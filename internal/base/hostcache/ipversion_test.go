@@ -93,7 +93,7 @@ func TestServerMovesToOtherIPVersion(t *testing.T) {
 			if _, err := d.dialOver(c.v4, c.v6); !c.needsProbe {
 				testutil.OK(t, err)
 			}
-			time.Sleep(2 * c.v6.delay)
+			synctest.Sleep(2 * c.v6.delay)
 			if took, err := d.dialOver(c.v4, c.v6); err != nil || took != c.v6.delay {
 				t.Errorf("got %v after %v, want a connection after %v", err, took, c.v6.delay)
 			}
@@ -110,7 +110,7 @@ func TestFailedProbeIsRepeated(t *testing.T) {
 			if _, err := d.dialOver(refused, v6); err != refused.err {
 				t.Fatalf("got %v, want a refusal that starts a probe", err)
 			}
-			time.Sleep(2 * probeTimeout)
+			synctest.Sleep(2 * probeTimeout)
 		}
 		_, err := d.dialOver(refused, slow)
 		testutil.OK(t, err)

@@ -19,7 +19,7 @@ func TestLimit(t *testing.T) {
 		if n := strings.Count(out.String(), "flood"); n != 10 {
 			t.Errorf("got %d lines for 100 identical warnings, want 10", n)
 		}
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		log.Warn("later")
 		if !strings.HasSuffix(out.String(), "msg=later suppressed=90\n") {
 			t.Errorf("the log ends with %q", out.String()[max(0, out.Len()-60):])
@@ -74,7 +74,7 @@ func TestSameCaller(t *testing.T) {
 		}
 		ask()
 		lines(3)
-		time.Sleep(callerInterval)
+		synctest.Sleep(callerInterval)
 		ask()
 		lines(3)
 		for i := range 100 * maxLimiters {

@@ -149,12 +149,11 @@ func TestAge(t *testing.T) {
 		r := newRing(t, minRingBytes)
 		for index := uint64(2); index <= 3; index++ {
 			commit(r, index, "key")
-			time.Sleep(MaxAge - ageInterval)
+			synctest.Sleep(MaxAge - ageInterval)
 			if events, _, err := r.Read(t.Context(), endOf(index-1), index, everything, nil); len(events) != 1 {
 				t.Fatalf("a recent event is gone: %v", err)
 			}
-			time.Sleep(ageInterval)
-			synctest.Wait()
+			synctest.Sleep(ageInterval)
 			_, _, err := r.Read(t.Context(), endOf(index-1), index, everything, nil)
 			if err != wire.Missed || r.Stats().Bytes > 0 {
 				t.Fatalf("an old event was kept: %v, %+v", err, r.Stats())

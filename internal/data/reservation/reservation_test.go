@@ -81,7 +81,7 @@ func TestEverythingExpires(t *testing.T) {
 		if err := delay(&table, a).Wait(t.Context()); err != nil || time.Since(start) != reservation.MaxLease {
 			t.Errorf("Wait returned %v after %v", err, time.Since(start))
 		}
-		if time.Sleep(time.Minute); !table.Empty() {
+		if synctest.Sleep(time.Minute); !table.Empty() {
 			t.Error("the table is not empty")
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/engine/hub"
@@ -28,11 +29,11 @@ func TestOneCommitRenewsManyScopes(t *testing.T) {
 			a, b := newHub(t, s), newHub(t, s)
 			for i := range scopes {
 				a.Counts.Add(fmt.Sprint(i), hub.Channel, "x", i+1)
-				time.Sleep(10 * time.Millisecond)
+				synctest.Sleep(10 * time.Millisecond)
 			}
-			time.Sleep(10*time.Second + time.Millisecond)
+			synctest.Sleep(10*time.Second + time.Millisecond)
 			before := s.commits.Load()
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			if got := s.commits.Load() - before; got != wantCommits {
 				t.Errorf("got %d commits in a minute, want %d", got, wantCommits)
 			}
@@ -54,7 +55,7 @@ func TestLargestScopesGiveWay(t *testing.T) {
 				a.Counts.Add(scope, hub.Channel, longChannel(i), 1)
 			}
 		}
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		wantCount(t, b, "small", longChannel(49), 1)
 		for _, scope := range []string{"", "large"} {
 			wantCount(t, b, scope, longChannel(100), 1)
@@ -72,11 +73,11 @@ func TestNeighborsDelayNoChangeOfTheCounts(t *testing.T) {
 			a.Counts.Add(fmt.Sprint("idle", i), hub.Channel, "x", 1)
 		}
 		a.Counts.Add("shop", hub.Channel, longChannel(0), 1)
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		for i := range 40 {
 			a.Counts.Add("large", hub.Channel, "x", 1)
 			a.Counts.Add("shop", hub.Channel, "x", 1)
-			time.Sleep(110 * time.Millisecond)
+			synctest.Sleep(110 * time.Millisecond)
 			wantCount(t, b, "shop", "x", i+1)
 		}
 	})
@@ -91,7 +92,7 @@ func TestRefusedScopeStopsNoOther(t *testing.T) {
 		for _, scope := range append(allowed, "removed") {
 			a.Counts.Add(scope, hub.Channel, "x", 1)
 		}
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		for _, scope := range allowed {
 			wantCount(t, b, scope, "x", 1)
 		}
@@ -106,7 +107,7 @@ func TestUnusedScopesAreFreed(t *testing.T) {
 		h.Counts.Add("left", hub.Channel, "x", 1)
 		h.Counts.Add("left", hub.Channel, "x", -1)
 		wantCount(t, h, "asked", "x", 0)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if got := fmt.Sprint(h.Counts.Scopes()); got != "[kept]" {
 			t.Errorf("got the scopes %s, want [kept]", got)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/engine/hub"
@@ -38,7 +39,7 @@ func TestCounts(t *testing.T) {
 		b.Counts.Add("", hub.Pattern, "x*", 1)
 		b.Counts.Add("", hub.ShardChannel, "news", 7)
 		for _, pause := range []time.Duration{100 * time.Millisecond, 5 * time.Minute} {
-			time.Sleep(pause)
+			synctest.Sleep(pause)
 			for _, h := range []*hub.Hub{a, b, c} {
 				wantReceivers(h, hub.Channel, 4)
 				wantReceivers(h, hub.ShardChannel, 7)
@@ -51,7 +52,7 @@ func TestCounts(t *testing.T) {
 		}
 
 		b.Close() // as in a crash
-		time.Sleep(11 * time.Second)
+		synctest.Sleep(11 * time.Second)
 		wantSum(t, c, hub.Channel, map[string]int{"news": 2})
 		a.Counts.Add("", hub.Channel, "news", -2)
 		a.Counts.Add("", hub.Pattern, "n*", -1)
@@ -59,7 +60,7 @@ func TestCounts(t *testing.T) {
 		a.Counts.Settle(t.Context())
 		wantSum(t, c, hub.Channel, nil)
 		before := s.commits.Load()
-		if time.Sleep(2 * time.Minute); s.commits.Load() != before {
+		if synctest.Sleep(2 * time.Minute); s.commits.Load() != before {
 			t.Error("a server without subscribers has written its counts")
 		}
 	})
@@ -73,9 +74,9 @@ func TestCountsAreBounded(t *testing.T) {
 		name := func(i int) string { return fmt.Sprint(i, strings.Repeat("x", 4000)) }
 		for i := range 400 {
 			a.Counts.Add("", hub.Channel, name(i), 1)
-			time.Sleep(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 		}
-		time.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		got, err := b.Counts.Of(t.Context(), "", hub.Channel, []string{name(0), name(200), name(399)})
 		if !slices.Equal(got, []int{1, 1, 0}) || s.commits.Load() > 6 {
 			t.Errorf("got the counts %v, %v after %d commits", got, err, s.commits.Load())

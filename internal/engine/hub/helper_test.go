@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
@@ -156,7 +157,7 @@ func (r *recorder) take() string {
 // want lets two seconds pass on the fake clock, and then checks the notes.
 func (r *recorder) want(want string) {
 	r.t.Helper()
-	time.Sleep(2 * time.Second)
+	synctest.Sleep(2 * time.Second)
 	if got := r.take(); got != want {
 		r.t.Errorf("got %.300q, want %.300q", got, want)
 	}

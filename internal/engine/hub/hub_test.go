@@ -62,10 +62,10 @@ func TestSubscriptionBoundary(t *testing.T) {
 			if rng.IntN(2) == 0 {
 				publish("busy")
 			}
-			time.Sleep(time.Duration(rng.Int64N(int64(4 * latency))))
+			synctest.Sleep(time.Duration(rng.Int64N(int64(4 * latency))))
 			if i%50 == 0 {
 				s.fail(wire.Disconnected) // Let the hub fall behind.
-				time.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 				s.fail(nil)
 			}
 			s.publish(t, name, "before")
@@ -83,7 +83,7 @@ func TestManySubscriptions(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRemote(t)
 		r, since := newRecorder(t, newHub(t, s)), time.Now()
-		time.Sleep(latency)
+		synctest.Sleep(latency)
 		for i := range 10_000 {
 			sub := &hub.Subscription{Topic: channel(fmt.Sprint("task-", i))}
 			testutil.OK(t, r.Subscribe(t.Context(), since, []*hub.Subscription{sub}, nil))
@@ -107,7 +107,7 @@ func TestNewSubscriptionsDoNotStarveDelivery(t *testing.T) {
 		for range 100 {
 			sub := &hub.Subscription{Topic: channel(fmt.Sprintf("%x", rng.Uint64()))}
 			testutil.OK(t, r.Subscribe(t.Context(), since, []*hub.Subscription{sub}, nil))
-			time.Sleep(latency / 2)
+			synctest.Sleep(latency / 2)
 		}
 		if got := r.take(); got != "old=" {
 			t.Errorf("got %q while subscriptions kept coming", got)
@@ -131,12 +131,12 @@ func TestFailuresAndGaps(t *testing.T) {
 			r := newRecorder(t, newHub(t, s), channel("c"))
 			s.fail(c.err)
 			s.publish(t, "c", "1")
-			time.Sleep(c.lasts + 5*latency/2)
+			synctest.Sleep(c.lasts + 5*latency/2)
 			if got, n := r.take(), r.failures.Load(); got != c.during || (n > 0) != (c.lasts > 0) {
 				t.Errorf("got %q and %d failures, want %q", got, n, c.during)
 			}
 			s.fail(nil)
-			time.Sleep(2 * time.Second)
+			synctest.Sleep(2 * time.Second)
 			s.publish(t, "c", "2")
 			r.want(c.after)
 		})
@@ -170,9 +170,9 @@ func TestIdleHubStops(t *testing.T) {
 		if n := s.asks.Load(); n != 1 {
 			t.Errorf("%d requests for events, want 1", n)
 		}
-		time.Sleep(11 * time.Second)
+		synctest.Sleep(11 * time.Second)
 		before := s.asks.Load()
-		if time.Sleep(2 * time.Minute); s.asks.Load() != before {
+		if synctest.Sleep(2 * time.Minute); s.asks.Load() != before {
 			t.Error("the hub still asks for events")
 		}
 		r.subscribe(channel("c"))
@@ -189,7 +189,7 @@ func TestSync(t *testing.T) {
 		r := newRecorder(t, h, channel("c"))
 		s.fail(wire.Disconnected)
 		s.publish(t, "c", "")
-		time.Sleep(10 * latency)
+		synctest.Sleep(10 * latency)
 		s.fail(nil)
 		if testutil.OK(t, h.Sync(t.Context(), time.Now())); r.take() != "c=" {
 			t.Error("Sync returned before the message was delivered")

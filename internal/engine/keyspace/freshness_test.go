@@ -194,7 +194,7 @@ func TestSlowTxnDoesNotStarve(t *testing.T) {
 					}
 					return add(tx, name("hot"), 1)
 				}}))
-				time.Sleep(2 * time.Millisecond)
+				synctest.Sleep(2 * time.Millisecond)
 				if got := stored(t, s, "hot"); got != "1" {
 					t.Errorf("the other writer is still delayed: hot is %s", got)
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/engine/optional"
@@ -75,7 +76,7 @@ func TestOpaqueWrapperIsRefusedOnceThereAreRules(t *testing.T) {
 			c.Want(command, fronttest.NoPerm)
 		}
 		s.Direct("shop").Connect("PUBLISH shop:a " + secret)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if got := subscriber.Arrived(); strings.Contains(got, secret) {
 			t.Error("the subscriber has received a message")
 		}

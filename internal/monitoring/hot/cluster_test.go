@@ -28,8 +28,7 @@ func hotDuring(s *testsite.Site, n *testcluster.Node, load func()) hot.Report {
 		report, err = inspect.Of(n.Store).Hot(s.T.Context(), hot.Query{Duration: 10 * time.Second})
 		done <- err
 	}()
-	time.Sleep(time.Second) // The clock is fake. It advances once all nodes are counting.
-	synctest.Wait()
+	synctest.Sleep(time.Second) // The clock is fake. It advances once all nodes are counting.
 	load()
 	testutil.OK(s.T, <-done)
 	return report

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -62,7 +63,7 @@ func TestPages(t *testing.T) {
 			for _, pause := range []time.Duration{0, access.Lease + 13*time.Millisecond} {
 				var all []float64
 				for range 9 {
-					time.Sleep(pause)
+					synctest.Sleep(pause)
 					all = append(all, roundTrips(func() { send(page.commands...) }))
 				}
 				if median(all) != page.roundTrips {

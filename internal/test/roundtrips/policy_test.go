@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -45,7 +46,7 @@ func TestNearestFollowerIsTheWitness(t *testing.T) {
 		for _, near := range s.followers {
 			s.setRoundTrip(rtt*5/4, s.followers...)
 			s.setRoundTrip(rtt/10, near)
-			time.Sleep(hintTime)
+			synctest.Sleep(hintTime)
 			s.wantReads(1)
 		}
 	})
@@ -55,7 +56,7 @@ func TestFarFollowersDelayNoRead(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, options{})
 		s.setRoundTrip(10*rtt, s.followers...)
-		time.Sleep(hintTime)
+		synctest.Sleep(hintTime)
 		// An ordinary read may first have to wait for a quorum check that is already in progress.
 		if worst := slices.Max(s.readFor(hintTime)); worst > ordinaryRead+1 {
 			t.Errorf("a read took %.1f round trips", worst)
@@ -75,11 +76,11 @@ func TestStallingWitnessDelaysOneReadPerSecond(t *testing.T) {
 			clients.Go(func() { results[i] = s.readFor(seconds * time.Second) })
 		}
 		for range 10 * seconds {
-			time.Sleep(45 * time.Millisecond)
+			synctest.Sleep(45 * time.Millisecond)
 			s.setRoundTrip(10*rtt, s.followers...)
-			time.Sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 			s.setRoundTrip(rtt, s.followers...)
-			time.Sleep(45 * time.Millisecond)
+			synctest.Sleep(45 * time.Millisecond)
 		}
 		clients.Wait()
 		all := slices.Concat(results[:]...)
@@ -87,7 +88,7 @@ func TestStallingWitnessDelaysOneReadPerSecond(t *testing.T) {
 		if len(delayed) == 0 || len(delayed) > seconds || slices.Max(delayed) > 5.5 {
 			t.Errorf("the delayed reads took %.1f round trips", delayed)
 		}
-		time.Sleep(hintTime)
+		synctest.Sleep(hintTime)
 		s.wantReads(1)
 	})
 }
@@ -132,14 +133,14 @@ func TestBusyLeaderWantsNoWitness(t *testing.T) {
 		s := startSite(t, options{})
 		s.wantReads(1)
 		otherProxy := s.dial(s.leader)
-		for end := time.Now().Add(hintTime); time.Now().Before(end); time.Sleep(20 * rtt) {
+		for end := time.Now().Add(hintTime); time.Now().Before(end); synctest.Sleep(20 * rtt) {
 			for i := range byte(100) {
 				_, err := otherProxy.Start(wire.OpHave, []byte{i}, func([]byte, error) {})
 				testutil.OK(t, err)
 			}
 		}
 		s.wantReads(ordinaryRead)
-		time.Sleep(hintTime)
+		synctest.Sleep(hintTime)
 		s.wantReads(1)
 	})
 }

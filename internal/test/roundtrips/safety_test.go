@@ -2,6 +2,7 @@ package roundtrips
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -215,16 +216,16 @@ func TestLeaseStartsAtTheLastAcknowledgment(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, options{})
 		testutil.OK(t, s.proxy.Close())
-		time.Sleep(access.Lease)
+		synctest.Sleep(access.Lease)
 		user := s.leader.AccessGuard().Relayed("user", "")
 		s.leader.Isolate()
 
-		time.Sleep(access.Lease / 4)
+		synctest.Sleep(access.Lease / 4)
 		trips := roundTrips(func() { user.Recent() })
 		if _, isLeased := user.Current(); !isLeased || trips > 0 {
 			t.Fatalf("the acknowledgments have not renewed the lease after %.1f round trips", trips)
 		}
-		time.Sleep(access.Lease * 3 / 4)
+		synctest.Sleep(access.Lease * 3 / 4)
 		if _, isLeased := user.Current(); isLeased {
 			t.Error("the lease has outlasted the last acknowledgment by more than access.Lease")
 		}
@@ -242,7 +243,7 @@ func TestLeaseNeedsAQuorum(t *testing.T) {
 		}
 		for range 8 {
 			user.Current() // Each use may start a renewal.
-			time.Sleep(access.Lease / 8)
+			synctest.Sleep(access.Lease / 8)
 		}
 		if _, isLeased := user.Current(); isLeased {
 			t.Error("two of five voters have renewed the lease")

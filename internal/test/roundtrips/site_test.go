@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/fronttest"
@@ -124,7 +125,7 @@ func startSite(t *testing.T, o options) *site {
 	s.proxy, err = proxy.New(cfg)
 	testutil.OK(t, err)
 	t.Cleanup(func() { s.proxy.Close() })
-	time.Sleep(hintTime)
+	synctest.Sleep(hintTime)
 	return s
 }
 

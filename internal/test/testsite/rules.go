@@ -2,6 +2,7 @@ package testsite
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/access"
@@ -43,7 +44,7 @@ func (s *Site) Change(edit func(*access.Policy)) {
 		return nil
 	})
 	testutil.OK(s.T, err)
-	time.Sleep(time.Second)
+	synctest.Sleep(time.Second)
 }
 
 // Allow replaces the rule for the names that match pattern.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -53,7 +54,7 @@ func TestLeaderNamesOutpacedNode(t *testing.T) {
 			if i == 30 {
 				t.Fatal("the leader does not name n2")
 			}
-			time.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			rafttest.Add(t, leader.Store, i)
 			testutil.OK(t, rafttest.TrimLog(leader.Store, 1))
 		}

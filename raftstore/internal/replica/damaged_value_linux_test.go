@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -45,7 +46,7 @@ func TestDamagedLoginExpires(t *testing.T) {
 				for i := range others {
 					testutil.OK(t, put(t, leader, "login", i, loginBytes))
 				}
-				time.Sleep(5 * time.Second) // The nodes flush.
+				synctest.Sleep(5 * time.Second) // The nodes flush.
 				zeroPageWith(t, leader, victim)
 				zeroPageWith(t, c.Followers()[0], victim)
 				for _, n := range c.Running() {
@@ -54,7 +55,7 @@ func TestDamagedLoginExpires(t *testing.T) {
 					}
 				}
 				testutil.Eventually(t, "the damage is reported", func() bool {
-					time.Sleep(time.Second)
+					synctest.Sleep(time.Second)
 					return leader.Status().Damage != ""
 				})
 				testutil.OK(t, c.Leader().Erase(t.Context(), []byte("login0"), wire.Condition{}))

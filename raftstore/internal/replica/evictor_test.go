@@ -2,7 +2,7 @@ package replica
 
 import (
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -44,7 +44,7 @@ func TestEvictorPausesAfterAFutileEntry(t *testing.T) {
 					t.Fatalf("got %d entries after round %d, want %d; exhausted: %t", committed, round, round*c.want,
 						e.isExhausted)
 				}
-				time.Sleep(exhaustedPause)
+				synctest.Sleep(exhaustedPause)
 			}
 		})
 	}

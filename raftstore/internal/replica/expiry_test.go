@@ -83,12 +83,12 @@ func TestExpiryUsesLogTime(t *testing.T) {
 		for _, want := range []struct{ slept, wait time.Duration }{
 			{0, expiryTick}, {160 * time.Millisecond, expiryTick}, {49 * time.Millisecond, time.Millisecond},
 		} {
-			time.Sleep(want.slept)
+			synctest.Sleep(want.slept)
 			if due, wait := n.due(); due || wait != want.wait {
 				t.Errorf("too soon: wait %s, want %s, due %v", wait, want.wait, due)
 			}
 		}
-		time.Sleep(time.Millisecond)
+		synctest.Sleep(time.Millisecond)
 		if due, _ := n.due(); !due {
 			t.Error("no entry is due for a session that has expired")
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/monitoring/diskfault"
@@ -21,7 +22,7 @@ import (
 // wantLostFile checks that n reports the file name as lost. An empty name means that no file is lost.
 func wantLostFile(t *testing.T, n *testcluster.Node, name string) {
 	t.Helper()
-	time.Sleep(3 * time.Second)
+	synctest.Sleep(3 * time.Second)
 	isLost := name != ""
 	if got := n.Status().Damage; diskfault.IsFilesLost(got) != isLost || !strings.Contains(got, name) {
 		t.Fatalf("the status says %q, want the lost file %q", got, name)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/monitoring/diskfault"
@@ -49,7 +50,7 @@ func scatterFreePages(t *testing.T, n *testcluster.Node, bytes int) (logins int)
 	for i := 0; i < logins; i += 2 {
 		erase(t, n, "login", i)
 	}
-	time.Sleep(2 * time.Minute) // The node deletes its dead items.
+	synctest.Sleep(2 * time.Minute) // The node deletes its dead items.
 	return logins
 }
 
@@ -83,7 +84,7 @@ func TestConstantDataNeedNoOperator(t *testing.T) {
 			if round%50 == 0 {
 				testutil.OK(t, n.Backup(t.Context(), io.Discard))
 			}
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		for i, wasReplaced := range watches {
 			if !wasReplaced() {
@@ -139,7 +140,7 @@ func (n *sparseNode) grow(t *testing.T, valueBytes int) {
 		testutil.OK(t, put(t, n.Node, "page", i, valueBytes))
 		time.Sleep(time.Second)
 	}
-	time.Sleep(time.Minute)
+	synctest.Sleep(time.Minute)
 }
 
 func (n *sparseNode) warns() bool {
@@ -237,11 +238,11 @@ func TestPostponedCompactionWarns(t *testing.T) {
 		_, err := reader.Read(make([]byte, 1))
 		testutil.OK(t, err)
 		n.free.Store(shortOfSpace)
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		if n.warns() {
 			t.Fatal("a short backup causes a warning")
 		}
-		time.Sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		if trouble := n.Status().DiskTrouble; !n.warns() || !strings.Contains(trouble, "pause that work") {
 			t.Fatalf("the status says %q", trouble)
 		}
@@ -268,7 +269,7 @@ func TestScatteredPagesAreNoReserve(t *testing.T) {
 			} else if err != nil {
 				t.Fatalf("page %d: %v", pages, err)
 			}
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		if trouble := n.Status().DiskTrouble; pages == 0 || !strings.Contains(trouble, diskfault.OwnDiskFull) {
 			t.Fatalf("%d pages were stored, and the status says %q", pages, trouble)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -38,7 +39,7 @@ func TestReadFinishesWhileRecordsExpire(t *testing.T) {
 		})
 		names := storeExpiring(t, leader, wire.MaxParts)
 		for _, n := range append(others, leader) {
-			time.Sleep(20 * time.Millisecond)
+			synctest.Sleep(20 * time.Millisecond)
 			records, err := n.Read(rafttest.Ctx(t), names, store.Values)
 			testutil.OK(t, err)
 			expired := slices.IndexFunc(records, func(r wire.Record) bool { return r.Version != 0 })

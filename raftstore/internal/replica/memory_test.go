@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/data/keymemory"
@@ -111,7 +112,7 @@ func TestFullMemoryRefusesOnlyNewKeys(t *testing.T) {
 
 		wantCode(t, redis, "DEL lock taken jobs nigol bot0.0 bot0.1", ":6")
 		wantCode(t, redis, "SET visitor x EX 1440", "+OK")
-		time.Sleep(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		if leader.Status().KeyMemoryFull {
 			t.Error("the leader has room, but still reports that it refuses keys")
 		}
@@ -238,7 +239,7 @@ func TestSmallMemberCostsNoKey(t *testing.T) {
 		large, small, third := c.Leader(), c.Followers()[0], c.Followers()[1]
 		smallMemory(&small.Config)
 		small.Restart()
-		time.Sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if got := large.Status().KeyMemorySmall; got != "" {
 			t.Errorf("the keys fit, but the warning is %q", got)
 		}
@@ -246,7 +247,7 @@ func TestSmallMemberCostsNoKey(t *testing.T) {
 		keys := manyKeys
 		wantNoLoss := func(when string) {
 			t.Helper()
-			time.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			testutil.OK(t, tryKeys(t, large.Store, 0, when, 1))
 			c.Agree()
 			if keys++; large.Len() != keys {
@@ -275,7 +276,7 @@ func TestSmallQuorumDecides(t *testing.T) {
 		for _, n := range c.Followers() {
 			smallMemory(&n.Config)
 			n.Restart()
-			time.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 		}
 		if stored := fillUp(t, leader.Store, 0, "bot"); stored != keysThatFit {
 			t.Errorf("%d keys were stored, want %d", stored, keysThatFit)
@@ -334,7 +335,7 @@ func checkOnlyCachesGiveWay(t *testing.T, holdsLevel bool) {
 		for round := range 30 {
 			testutil.OK(t, tryKeys(t, s, cache, fmt.Sprint("page", round, "."), 20))
 		}
-		time.Sleep(2 * time.Second) // The leader evicts without further writes.
+		synctest.Sleep(2 * time.Second) // The leader evicts without further writes.
 		c.Agree()
 		if got := s.Status(); got.KeyMemory > got.KeyMemoryLimit*(keymemory.TightPercent+1)/100 {
 			t.Errorf("the keys take %d of %d bytes", got.KeyMemory, got.KeyMemoryLimit)
@@ -404,7 +405,7 @@ func TestLimitsOfTheClusterEvictFromEveryDatabase(t *testing.T) {
 				for round := range 40 {
 					testutil.OK(t, tryKeys(t, s, 0, fmt.Sprint("bot", round, "."), 20))
 				}
-				if time.Sleep(2 * time.Second); s.Len() < c.min || s.Len() > c.max {
+				if synctest.Sleep(2 * time.Second); s.Len() < c.min || s.Len() > c.max {
 					t.Errorf("got %d keys, want %d to %d", s.Len(), c.min, c.max)
 				}
 			})
@@ -428,9 +429,9 @@ func TestOnlyCachesGiveWayOnATightDisk(t *testing.T) {
 
 		putMany(t, s, "later", 20, 10_000)
 		testutil.Eventually(t, "the cache gives way", func() bool { return database(s, 1).Keys == 0 })
-		time.Sleep(2 * time.Second) // Unflushed data count against the reserve.
+		synctest.Sleep(2 * time.Second) // Unflushed data count against the reserve.
 		wantCode(t, rafttest.DialRedis(t, s), "RPUSH jobs "+strings.Repeat("x", 10_000), ":1")
-		if time.Sleep(2 * time.Second); database(s, 0).Keys != 61 {
+		if synctest.Sleep(2 * time.Second); database(s, 0).Keys != 61 {
 			t.Errorf("%d of 61 keys without a limit are left", database(s, 0).Keys)
 		}
 	})
@@ -448,7 +449,7 @@ func TestSmallerDatabasesGoOnIntoTheDiskReserve(t *testing.T) {
 		s := c.Followers()[0].Store
 		leaveFree := func(bytes int64) {
 			free.Store(bytes)
-			time.Sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 		}
 		testutil.OK(t, tryKeys(t, s, cache, "page", 100))
 		leaveFree(reserve / 2)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -90,7 +91,7 @@ func TestBackupFinishesNearTheReserve(t *testing.T) {
 		go func() { w.CloseWithError(n.Backup(t.Context(), w)) }()
 		for n.Status().DiskFree > reserve*3/4 && n.Status().DiskTrouble == "" {
 			writeSteadily(t, n, 2, 2)
-			time.Sleep(300 * time.Millisecond)
+			synctest.Sleep(300 * time.Millisecond)
 		}
 		_, err := io.Copy(io.Discard, upload)
 		testutil.OK(t, err)
@@ -220,7 +221,7 @@ func TestMixedValuesOnAFullDisk(t *testing.T) {
 			if _, err := n.Put(t.Context(), fmt.Append(nil, stored), record, wire.Condition{}); err != nil {
 				break
 			}
-			time.Sleep(20 * time.Millisecond)
+			synctest.Sleep(20 * time.Millisecond)
 		}
 		if trouble := n.Status().DiskTrouble; stored < 100 || !strings.Contains(trouble, diskfault.OwnDiskFull) {
 			t.Fatalf("write %d failed, and the status says %q", stored, trouble)
@@ -230,7 +231,7 @@ func TestMixedValuesOnAFullDisk(t *testing.T) {
 		testutil.FillDisk(t, disk, 0)
 		for i := 0; i < stored; i += 2 {
 			testutil.OK(t, n.Erase(t.Context(), fmt.Append(nil, i), wire.Condition{}))
-			time.Sleep(20 * time.Millisecond)
+			synctest.Sleep(20 * time.Millisecond)
 		}
 		n.Restart()
 		for i := range stored {

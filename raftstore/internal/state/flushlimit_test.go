@@ -171,8 +171,7 @@ func TestPostponedDeletionsAreLimited(t *testing.T) {
 			c.removal.Identity = identity()
 			applyNext(t, m, withOutOfLine, c.removal)
 			m.flusher.flushNow()
-			time.Sleep(time.Minute)
-			synctest.Wait()
+			synctest.Sleep(time.Minute)
 			if len(deletions) < 2 || deletions[0] != c.want || deletions[1] != c.want || inFile(t, m) > 0 {
 				t.Errorf("%s: the flushes delete %v items, and leave %d", name, deletions, inFile(t, m))
 			}

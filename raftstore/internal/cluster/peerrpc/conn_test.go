@@ -131,7 +131,7 @@ func TestDialFails(t *testing.T) {
 				t.Errorf("call %d: %v after %d attempts", i, g.err, n.dialed.Load())
 			}
 		}
-		time.Sleep(redialPause)
+		synctest.Sleep(redialPause)
 		n.after, n.fails = time.Hour, nil
 		if g := <-getAsync(p, "a", 2*time.Hour); g.err == nil || g.took != dialTimeout {
 			t.Errorf("%v after %v, want an error after %v", g.err, g.took, dialTimeout)
@@ -152,8 +152,7 @@ func TestDropDuringDial(t *testing.T) {
 		if g := <-waits; !errors.Is(g.err, errOtherLeader) || time.Since(began) != 0 {
 			t.Errorf("%v after %v", g.err, time.Since(began))
 		}
-		time.Sleep(n.after)
-		synctest.Wait()
+		synctest.Sleep(n.after)
 		if p.live(peerAt("a")) != nil || n.open.Load() != 0 {
 			t.Errorf("%d connections are open", n.open.Load())
 		}
@@ -260,24 +259,24 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 					return g.conn
 				}
 				first := get()
-				time.Sleep(time.Minute)
+				synctest.Sleep(time.Minute)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				go p.roundTrip(ctx, peerAt("a"), OpTerm, nil)
-				time.Sleep(9 * time.Second)
+				synctest.Sleep(9 * time.Second)
 				if get() != first {
 					t.Fatal("the connection was replaced too early")
 				}
-				time.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 				if get() == first {
 					t.Fatal("the silent connection is still in use")
 				}
-				time.Sleep(time.Minute)
+				synctest.Sleep(time.Minute)
 				if err := first.Err(); err != nil {
 					t.Fatalf("the request in flight was interrupted: %v", err)
 				}
 				end(p, cancel)
-				time.Sleep(2 * time.Second)
+				synctest.Sleep(2 * time.Second)
 				if first.Err() == nil {
 					t.Error("the silent connection is still open")
 				}

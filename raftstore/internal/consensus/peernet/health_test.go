@@ -68,7 +68,7 @@ func TestFollowerHealth(t *testing.T) {
 					close(done)
 				}()
 				wait := func(what string) {
-					time.Sleep(10 * downPoll)
+					synctest.Sleep(10 * downPoll)
 					select {
 					case <-done:
 						t.Fatal("it did not wait: " + what)

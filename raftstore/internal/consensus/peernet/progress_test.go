@@ -72,7 +72,7 @@ func TestSlowRequestIsReceived(t *testing.T) {
 				}
 			}()
 			for piece := range slices.Chunk(b, step) {
-				time.Sleep(rpcTimeout / 3)
+				synctest.Sleep(rpcTimeout / 3)
 				if _, err := there.Write(piece); err != nil {
 					return
 				}

@@ -21,7 +21,7 @@ func TestLeaderThatStartedLastStays(t *testing.T) {
 			synctest.Wait()
 		}
 		elected := c.Leader().Status()
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		if now := c.Leader().Status(); now.Term != elected.Term {
 			t.Errorf("%s won term %d, but %s now leads in term %d", elected.Node, elected.Term, now.Node, now.Term)
 		}

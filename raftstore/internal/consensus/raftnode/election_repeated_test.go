@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -113,7 +114,7 @@ func TestRestartingFollowers(t *testing.T) {
 			if elections := c.term() - before; elections > 2 || took > 1500*time.Millisecond {
 				t.Errorf("restart %d caused %d elections, and delayed a write by %v", i+1, elections, took)
 			}
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 	})
 }
@@ -134,7 +135,7 @@ func TestFormerLeaderWinsIfNeeded(t *testing.T) {
 			if took := time.Since(began); took > stall+200*time.Millisecond {
 				t.Errorf("stall %d delayed a write by %v", i+1, took)
 			}
-			time.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 	})
 }
@@ -172,7 +173,7 @@ func TestNodeWithoutQuorumStaysQuiet(t *testing.T) {
 			survivor.Isolate() // No election may begin while the other nodes stop.
 			c.Stop(c.Others(survivor)...)
 			survivor.Heal()
-			time.Sleep(seconds * time.Second)
+			synctest.Sleep(seconds * time.Second)
 
 			lines := strings.Count(log.String(), "\n")
 			t.Logf("%d dials and %d log messages in %d s", dials.Load(), lines, seconds)

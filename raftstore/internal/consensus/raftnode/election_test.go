@@ -61,12 +61,12 @@ func TestSuspendedVoterReadsWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &Node{ctx: t.Context(), opts: Options{Heartbeat: 500 * time.Millisecond}}
 		n.health.markAlive("n1/1", 2)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		time.AfterFunc(80*time.Millisecond, func() { n.health.markAlive("n1/1", 2) })
 		if n.staysSilent() {
 			t.Error("the leader counts as silent, although its request was waiting")
 		}
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if !n.staysSilent() {
 			t.Error("the leader does not count as silent after a minute without requests")
 		}

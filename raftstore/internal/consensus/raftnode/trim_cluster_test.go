@@ -2,6 +2,7 @@ package raftnode_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -17,7 +18,7 @@ func TestFollowerUsesKeptLog(t *testing.T) {
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.LogBytes, cfg.BatchBytes = 256<<10, 64<<10 })
 		leader, away := c.Leader(), c.Followers()[0]
 		rafttest.AddBulk(t, leader, 2<<20)
-		time.Sleep(time.Second) // The leader flushes, and its state file grows.
+		synctest.Sleep(time.Second) // The leader flushes, and its state file grows.
 		_, err := leader.FlushSessions(t.Context())
 		testutil.OK(t, err)
 		c.Agree()
@@ -27,7 +28,7 @@ func TestFollowerUsesKeptLog(t *testing.T) {
 		for range 32 {
 			_, err := leader.Put(t.Context(), []byte("key"), wire.Record{Value: make([]byte, 32<<10)}, wire.Condition{})
 			testutil.OK(t, err)
-			time.Sleep(125 * time.Millisecond)
+			synctest.Sleep(125 * time.Millisecond)
 		}
 		away.Start()
 		rafttest.WaitForCatchUp(t, away, leader)
@@ -68,7 +69,7 @@ func TestManyEntriesForFollower(t *testing.T) {
 						rafttest.ProposeTimestamp(t, leader.Store, stamp)
 					}
 				})
-				time.Sleep(11 * time.Second) // The leader trims its log.
+				synctest.Sleep(11 * time.Second) // The leader trims its log.
 			}
 			if first := leader.Status().LogFirst; (first < lacks) != test.keepsAll {
 				t.Errorf("the log begins at %d, and the follower lacks %d", first, lacks)

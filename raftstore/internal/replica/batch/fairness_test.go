@@ -137,7 +137,7 @@ func TestRestoreSharesTheLog(t *testing.T) {
 			if others {
 				go repeat(entry.Op{Kind: entry.Remove, ID: []byte("session")}, time.Millisecond)
 			}
-			time.Sleep(lasts + time.Second)
+			synctest.Sleep(lasts + time.Second)
 			closeInTime(t, b)
 		})
 		most := int(lasts / took)

@@ -71,7 +71,7 @@ func TestOpenLoopClientsAreNotDelayed(t *testing.T) {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {
 			rng := rand.New(rand.NewPCG(2, 0))
 			for range int(2000 * max(1, rate/3)) {
-				time.Sleep(time.Duration(rng.ExpFloat64() / rate * float64(entryTime)))
+				synctest.Sleep(time.Duration(rng.ExpFloat64() / rate * float64(entryTime)))
 				wg.Go(write)
 			}
 		})

@@ -62,7 +62,7 @@ func TestTurns(t *testing.T) {
 			x.BlockingTurn("a", putIf("5", wire.IfVersion)) != nil {
 			t.Error("only a conditional write must wait, and only for another node's turn")
 		}
-		time.Sleep(turnLease / 2)
+		synctest.Sleep(turnLease / 2)
 		// This release must have no effect, because node b does not hold the lease.
 		x.Release("b", putIf("2", wire.IfVersion))
 		if len(has()) != 3 {
@@ -75,11 +75,11 @@ func TestTurns(t *testing.T) {
 			t.Errorf("after the first change: %v", has())
 		}
 		take(t.Context(), "e", "1", "2", "3", "4")
-		time.Sleep(2 * turnLease)
+		synctest.Sleep(2 * turnLease)
 		if has()["e"] != turnLease/2*3 {
 			t.Errorf("after the leases expired: %v", has())
 		}
-		time.Sleep(turnLease)
+		synctest.Sleep(turnLease)
 		if x.count.Load() != 0 || len(x.queues) != 0 {
 			t.Errorf("%d records are left in %d queues", x.count.Load(), len(x.queues))
 		}
@@ -103,9 +103,9 @@ func TestTurnCoversSlowWrites(t *testing.T) {
 			x.Take(t.Context(), "b", namesOf("1"))
 			next <- time.Since(begun)
 		}()
-		time.Sleep(turnLease / 2)
+		synctest.Sleep(turnLease / 2)
 		x.BlockingTurn("a", putIf("1", wire.IfVersion))
-		time.Sleep(slow)
+		synctest.Sleep(slow)
 		x.Release("a", putIf("1", wire.IfVersion))
 		if at := <-next; at != 2*slow+turnLease/2 {
 			t.Errorf("the next turn began after %v", at)
@@ -122,7 +122,7 @@ func TestTurnExpiresWithoutCommit(t *testing.T) {
 		over := x.BlockingTurn("b", putIf("1", wire.IfVersion))
 		for range 4 {
 			x.BlockingTurn("a", putIf("1", wire.IfVersion))
-			time.Sleep(commitLease / 2)
+			synctest.Sleep(commitLease / 2)
 		}
 		select {
 		case <-over:

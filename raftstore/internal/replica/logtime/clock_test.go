@@ -28,7 +28,7 @@ func TestMaxTimestamp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(Clock)
 		c.Advance(entry.LastStamp)
-		time.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		checkClock(t, c, "a second after the end of time", entry.LastStamp, entry.LastStamp+1000, entry.LastStamp)
 	})
 }
@@ -48,25 +48,25 @@ func TestLeaderClock(t *testing.T) {
 			t.Errorf("new cluster: Read = %d, Next = %d, want 0, noon", r, n)
 		}
 		c.Advance(noon)
-		time.Sleep(s)
+		synctest.Sleep(s)
 		checkClock(t, c, "a second later", noon, ms(s), ms(s))
 		c.SetMedian(ms(h), time.Now())
 		checkClock(t, c, "the clocks are put forward", noon, ms(s), ms(h))
 		if b := c.Behind(); b != h-s {
 			t.Errorf("Behind = %v", b)
 		}
-		time.Sleep(s)
+		synctest.Sleep(s)
 		c.Advance(ms(h))
 		checkClock(t, c, "the new time is applied", ms(h), ms(h), ms(h+s))
 		c.SetMedian(ms(0), time.Now())
 		checkClock(t, c, "the clocks are set back", ms(h), ms(h), ms(h))
-		time.Sleep(5 * s)
+		synctest.Sleep(5 * s)
 		checkClock(t, c, "five seconds later", ms(h), ms(h+5*s), ms(h+5*s))
 		if b := c.Behind(); b != -h {
 			t.Errorf("Behind = %v", b)
 		}
 		c.SetMedian(ms(2*h), time.Now())
-		time.Sleep(MaxReportAge + time.Millisecond)
+		synctest.Sleep(MaxReportAge + time.Millisecond)
 		checkClock(t, c, "the median is stale", ms(h), ms(h+10*s+time.Millisecond), ms(h+10*s+time.Millisecond))
 	})
 }
@@ -89,13 +89,13 @@ func TestFollowerClock(t *testing.T) {
 		within("the first stamp", c, 0, 0)
 		for range 100 {
 			stamp := noon + passed()
-			time.Sleep(s)
+			synctest.Sleep(s)
 			c.Follow(stamp)
 		}
 		within("stamps that take a second to come", c, -105*time.Millisecond, -95*time.Millisecond)
 		c.Follow(noon + passed())
 		within("one that is quicker", c, 0, 0)
-		time.Sleep(h)
+		synctest.Sleep(h)
 		c.Follow(noon + passed() - 500) // The leader's clock has fallen half a second behind.
 		within("its own pace is corrected", c, -500*time.Millisecond, -500*time.Millisecond)
 		c.Follow(noon + passed() + uint64(h.Milliseconds()))
@@ -134,7 +134,7 @@ func TestClockIsMonotonic(t *testing.T) {
 		c.Advance(noon)
 		base, since := uint64(noon), time.Now()
 		for i := range 100_000 {
-			time.Sleep(time.Duration(r.IntN(700)) * time.Microsecond)
+			synctest.Sleep(time.Duration(r.IntN(700)) * time.Microsecond)
 			if r.IntN(10) == 0 {
 				c.SetMedian(noon+uint64(r.IntN(600_000)), time.Now())
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/fronttest"
@@ -192,7 +193,7 @@ func (s *site) awaitDiskMeasurement() {
 		if (err == store.ErrFull) == s.diskFull.Load() {
 			return
 		}
-		time.Sleep(500 * time.Millisecond)
+		synctest.Sleep(500 * time.Millisecond)
 	}
 	s.t.Fatal("the node has not noticed the change of its free space")
 }
