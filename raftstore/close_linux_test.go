@@ -31,8 +31,9 @@ func (m flushHookMachine) Flush() error {
 
 // TestCloseOnFullDisk checks that a node stops when it is closed during a snapshot, even though the disk is too full to
 // write the state file.
-func TestCloseOnFullDisk(t *testing.T) {
-	t.Parallel()
+func TestCloseOnFullDisk(t *testing.T) { testutil.Bubble(t, testCloseOnFullDisk) }
+
+func testCloseOnFullDisk(t *testing.T) {
 	disk, logs := testutil.SmallDisk(t, 16<<20), t.TempDir()
 	cfg := Config{Dir: filepath.Join(disk, "data"), Name: "n1", DiskReserve: -1}
 	cfg.hooks.LogFiles = func(path string, opts raftlog.Options) (raftlog.Files, error) {
@@ -46,7 +47,8 @@ func TestCloseOnFullDisk(t *testing.T) {
 	testutil.OK(t, err)
 	defer s.Close()
 	data := make([]byte, 10_000)
-	testutil.Until(t, func() error { return s.Add(t.Context(), []byte("first"), data, time.Hour) })
+	testutil.Until(t, s.Ready)
+	testutil.OK(t, s.Add(t.Context(), []byte("first"), data, time.Hour))
 	testutil.FillDisk(t, disk, 0)
 	for i := range 200 {
 		testutil.OK(t, s.Add(t.Context(), fmt.Append(nil, i), data, time.Hour))

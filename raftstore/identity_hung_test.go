@@ -17,6 +17,7 @@ import (
 // TestHungIdentityWriteBlocksNothing checks that a hung write of node.json does not block Status, peers' hello
 // requests, or stopping the node.
 func TestHungIdentityWriteBlocksNothing(t *testing.T) {
+	testutil.LargeButRaced(t)
 	t.Parallel()
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)

@@ -117,6 +117,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 // Its loops never sleep, so it needs the real clock. It does not run in parallel, because tests on the fake clock keep
 // the process so busy that Join's requests can time out.
 func TestWritesWhileJoining(t *testing.T) {
+	testutil.Large(t)
 	// Join needs a moment without sessions, which two writers may never leave. So they pause after this many writes.
 	const maxWritesBeforeJoin = 100
 	first, second := openJoinPair(t, func() {})

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -144,7 +144,9 @@ func startBlockedMove(t *testing.T) (h blockingLogHandler, s *Store, conn *clien
 
 // TestCloseWaitsForMembership checks that Close waits for a membership request from another node that is still in
 // flight.
-func TestCloseWaitsForMembership(t *testing.T) {
+func TestCloseWaitsForMembership(t *testing.T) { testutil.Bubble(t, testCloseWaitsForMembership) }
+
+func testCloseWaitsForMembership(t *testing.T) {
 	h, s, _ := startBlockedMove(t)
 	n, closed := s.node.Load(), make(chan struct{})
 	go func() {
@@ -152,11 +154,10 @@ func TestCloseWaitsForMembership(t *testing.T) {
 		close(closed)
 	}()
 	<-n.Context.Done()
-	// Close holds maintenanceMu while it closes the replica, so spin until the lock is free.
-	for !s.maintenanceMu.TryLock() {
-		runtime.Gosched()
-	}
+	// Close holds maintenanceMu while it closes the replica, so wait until the lock is free.
+	testutil.Eventually(t, "the replica is closed", s.maintenanceMu.TryLock)
 	s.maintenanceMu.Unlock()
+	synctest.Wait()
 	testutil.WaitedFor(t, closed, h.let)
 }
 

@@ -2,6 +2,7 @@ package raftstore_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testcluster"
@@ -21,14 +22,14 @@ func TestNodeStaysReadyAfterCheckReady(t *testing.T) {
 		for length := 2 * time.Second; length < 3*time.Second; length += step {
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second + step))) // Checks run every second.
 			follower.Isolate()
-			time.Sleep(length)
+			synctest.Sleep(length)
 			follower.Heal()
 			testutil.OK(t, follower.CheckReady(rafttest.Ctx(t)))
 			for range 20 {
 				if err := follower.Ready(); err != nil {
 					t.Fatalf("after a partition of %v, CheckReady has passed, but Ready returns: %v", length, err)
 				}
-				time.Sleep(step)
+				synctest.Sleep(step)
 			}
 		}
 	})

@@ -16,11 +16,10 @@ func testRecordKeys(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Name: "n1", Dir: t.TempDir()})
 	testutil.OK(t, err)
 	defer s.Close()
+	testutil.Until(t, s.Ready)
 	for _, key := range []string{"a1", "a2", "b1"} {
-		testutil.Until(t, func() error {
-			_, err := s.Put(t.Context(), []byte(key), wire.Record{}, wire.Condition{})
-			return err
-		})
+		_, err := s.Put(t.Context(), []byte(key), wire.Record{}, wire.Condition{})
+		testutil.OK(t, err)
 	}
 	keys, err := s.RecordKeys(t.Context(), []byte("a"), 10)
 	testutil.OK(t, err)

@@ -16,6 +16,7 @@ import (
 // TestStartFailsWhileOthersConnect checks that Open returns an error, instead of hanging, if the node cannot start
 // while other nodes keep opening Raft connections to it.
 func TestStartFailsWhileOthersConnect(t *testing.T) {
+	testutil.LargeButRaced(t)
 	t.Parallel()
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: "127.0.0.1:7001", Network: new(memnet.Network)}
 	s, err := Open(cfg)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -19,19 +18,12 @@ import (
 
 func listen(t *testing.T) *net.UnixListener {
 	t.Helper()
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "s"), Net: "unix"})
-	testutil.OK(t, err)
-	t.Cleanup(func() { l.Close() })
-	return l
+	return testutil.Listen(t, "unix").(*net.UnixListener)
 }
 
 func dial(t *testing.T, l net.Listener) *net.UnixConn {
 	t.Helper()
-	nc, err := net.Dial("unix", l.Addr().String())
-	testutil.OK(t, err)
-	t.Cleanup(func() { nc.Close() })
-	nc.SetDeadline(time.Now().Add(testutil.Timeout))
-	return nc.(*net.UnixConn)
+	return testutil.Dial(t, "unix", l.Addr().String()).(*net.UnixConn)
 }
 
 func TestConn(t *testing.T) {
@@ -81,15 +73,11 @@ func TestConn(t *testing.T) {
 
 // TestUserTimeout checks that SetUserTimeout sets the TCP_USER_TIMEOUT socket option, and fails on a closed connection.
 func TestUserTimeout(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	testutil.OK(t, err)
-	defer l.Close()
-	nc, err := net.Dial("tcp", l.Addr().String())
-	testutil.OK(t, err)
-	defer nc.Close()
+	nc := testutil.Dial(t, "tcp", testutil.Listen(t, "tcp").Addr().String())
 	c := Of(nc)
 	testutil.OK(t, c.SetUserTimeout(1500*time.Millisecond))
 	var got int
+	var err error
 	testutil.OK(t, c.raw.Control(func(fd uintptr) {
 		got, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
 	}))
@@ -144,13 +132,8 @@ func TestNoDescriptors(t *testing.T) {
 
 // TestPeerClosed checks that the end of a connection is seen behind unread bytes, and through TLS.
 func TestPeerClosed(t *testing.T) {
-	unixListener := listen(t)
-	tcpListener, err := net.Listen("tcp", "127.0.0.1:0")
-	testutil.OK(t, err)
-	defer tcpListener.Close()
-	for _, l := range []net.Listener{unixListener, tcpListener} {
-		client, err := net.Dial(l.Addr().Network(), l.Addr().String())
-		testutil.OK(t, err)
+	for _, l := range []net.Listener{listen(t), testutil.Listen(t, "tcp")} {
+		client := testutil.Dial(t, l.Addr().Network(), l.Addr().String())
 		plain, err := l.Accept()
 		testutil.OK(t, err)
 		defer plain.Close()

@@ -14,7 +14,8 @@ import (
 
 func newLedger(t *testing.T, addresses ...wire.Address) *Ledger {
 	t.Helper()
-	l, err := NewLedger(LedgerConfig{Addresses: addresses, Writers: 4, RequestTimeout: testutil.Timeout})
+	l, err := NewLedger(LedgerConfig{Addresses: addresses, Writers: 4, RequestTimeout: testutil.Timeout,
+		Pause: time.Millisecond}) // Without a pause, the fake clock would stand still.
 	testutil.OK(t, err)
 	return l
 }
@@ -44,7 +45,9 @@ func enough(n uint64) func(Counts) bool {
 	return func(c Counts) bool { return c.Added >= n && c.Removed >= n/10 && c.Checked >= n/10 }
 }
 
-func TestLedgerOnCorrectServers(t *testing.T) {
+func TestLedgerOnCorrectServers(t *testing.T) { testutil.Bubble(t, testLedgerOnCorrectServers) }
+
+func testLedgerOnCorrectServers(t *testing.T) {
 	m := storetest.NewMemory(t)
 	a, _ := storetest.Serve(t, m, "")
 	b, _ := storetest.Serve(t, m, "")
@@ -68,7 +71,7 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 		"lose": {Lose: true}, "resurrect": {Resurrect: true}, "alter": {Alter: true}, "cut": {Cut: true},
 		"duplicate": {Duplicate: true}, "deny": {Deny: true}, "forget": {Forget: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			bad.Store, bad.Every = storetest.NewMemory(t), 20
 			a, _ := storetest.Serve(t, bad, "")
 			l := newLedger(t, a)
@@ -83,7 +86,9 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 
 // TestVerify checks that Ledger.Verify detects sessions that were lost, changed or resurrected after Run. If the
 // outcome of a session's last request is unknown, Verify must accept the session as either present or absent.
-func TestVerify(t *testing.T) {
+func TestVerify(t *testing.T) { testutil.Bubble(t, testVerify) }
+
+func testVerify(t *testing.T) {
 	m := storetest.NewMemory(t)
 	bad := &storetest.Faulty{Store: m, Every: 10, Fail: true}
 	a, _ := storetest.Serve(t, bad, "")
@@ -138,7 +143,9 @@ func TestVerify(t *testing.T) {
 }
 
 // TestLedgerAcrossRestarts checks that a Ledger reports no violation when servers stop and restart without losing data.
-func TestLedgerAcrossRestarts(t *testing.T) {
+func TestLedgerAcrossRestarts(t *testing.T) { testutil.Bubble(t, testLedgerAcrossRestarts) }
+
+func testLedgerAcrossRestarts(t *testing.T) {
 	m := storetest.NewMemory(t)
 	a, stopA := storetest.Serve(t, m, "")
 	b, stopB := storetest.Serve(t, m, "")
@@ -169,7 +176,9 @@ func TestLedgerAcrossRestarts(t *testing.T) {
 	}
 }
 
-func TestVerifyWithoutServer(t *testing.T) {
+func TestVerifyWithoutServer(t *testing.T) { testutil.Bubble(t, testVerifyWithoutServer) }
+
+func testVerifyWithoutServer(t *testing.T) {
 	m := storetest.NewMemory(t)
 	a, stop := storetest.Serve(t, m, "")
 	l := newLedger(t, a)
@@ -184,7 +193,9 @@ func TestVerifyWithoutServer(t *testing.T) {
 	}
 }
 
-func TestExpiryInTheLedger(t *testing.T) {
+func TestExpiryInTheLedger(t *testing.T) { testutil.Bubble(t, testExpiryInTheLedger) }
+
+func testExpiryInTheLedger(t *testing.T) {
 	l, err := NewLedger(LedgerConfig{
 		Addresses: make([]wire.Address, 1), Timeout: 10 * time.Second, RequestTimeout: 2 * time.Second,
 	})

@@ -100,6 +100,7 @@ func TestFaultsAndPowerCuts(t *testing.T) {
 }
 
 func TestLastingFault(t *testing.T) {
+	testutil.Large(t)
 	for errno, want := range map[string]string{"EIO": "ok EIO EIO EIO", "ENOSPC": "ok ENOSPC ENOSPC ok"} {
 		fault, err := ParseFault("write a 2 " + errno + " lasting")
 		testutil.OK(t, err)
@@ -116,6 +117,7 @@ func TestLastingFault(t *testing.T) {
 }
 
 func TestCallsAreListed(t *testing.T) {
+	testutil.Large(t)
 	d := newDisk(t, Fault{})
 	d.ReportFree(1 << 20)
 	const segment = "00000000000000000001-000000000000000a.wal"

@@ -70,8 +70,9 @@ func resumptionCauses(t *testing.T, servers ...*Server) map[Kind][]string {
 	return said
 }
 
-func TestTickets(t *testing.T) {
-	t.Parallel()
+func TestTickets(t *testing.T) { testutil.Bubble(t, testTickets) }
+
+func testTickets(t *testing.T) {
 	one, other := [32]byte{1}, [32]byte{2}
 	a := serve(t, &one, nil)
 	const notShared = "yes " + ProbablyNotShared + " " + ProbablyNotShared + " yes"
@@ -87,11 +88,9 @@ func TestTickets(t *testing.T) {
 		"off":             {serve(t, nil, nil), Ticket12, "yes " + TicketsOff + " " + TicketsOff + " " + TicketsOff},
 		"no ids":          {serve(t, &one, nil), ID12, strings.TrimSpace(strings.Repeat(NoIDs+" ", 4))},
 	} {
-		t.Run(name, func(t *testing.T) {
-			if got := strings.Join(resumptionCauses(t, a, c.b)[c.kind], " "); got != c.want {
-				t.Errorf("got %q, want %q", got, c.want)
-			}
-		})
+		if got := strings.Join(resumptionCauses(t, a, c.b)[c.kind], " "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
 	}
 	old := serve(t, &one, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })
 	if got := resumptionCauses(t, old)[Ticket13]; len(got) != 1 || !strings.HasPrefix(got[0], "no handshake: ") {
@@ -113,8 +112,9 @@ func TestTickets(t *testing.T) {
 
 // TestOneVersion checks that AllResume ignores a TLS version that no server supports, but not a version that only some
 // servers support.
-func TestOneVersion(t *testing.T) {
-	t.Parallel()
+func TestOneVersion(t *testing.T) { testutil.Bubble(t, testOneVersion) }
+
+func testOneVersion(t *testing.T) {
 	one, other := [32]byte{1}, [32]byte{2}
 	for name, limit := range map[string]func(*tls.Config){
 		"1.2": func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 },
@@ -139,8 +139,9 @@ func TestOneVersion(t *testing.T) {
 
 // TestOfferedID checks that withID inserts a session ID into Go's ClientHello, and that a TLS server can still parse
 // the message.
-func TestOfferedID(t *testing.T) {
-	t.Parallel()
+func TestOfferedID(t *testing.T) { testutil.Bubble(t, testOfferedID) }
+
+func testOfferedID(t *testing.T) {
 	client, server := net.Pipe()
 	defer client.Close()
 	r := &recordingConn{Conn: client}
@@ -190,8 +191,9 @@ func TestDamagedHello(t *testing.T) {
 
 // TestStoredLate checks that Resumes retries, so that it succeeds with a server that stores a session only after the
 // handshake.
-func TestStoredLate(t *testing.T) {
-	t.Parallel()
+func TestStoredLate(t *testing.T) { testutil.Bubble(t, testStoredLate) }
+
+func testStoredLate(t *testing.T) {
 	l := testutil.Listen(t, "tcp")
 	t.Cleanup(func() { l.Close() })
 	offered := bytes.Repeat([]byte{7}, 32)
@@ -237,8 +239,9 @@ func withCache(cache *sync.Map) func(*tls.Config) {
 	}
 }
 
-func TestSessionCacheWithTLS13(t *testing.T) {
-	t.Parallel()
+func TestSessionCacheWithTLS13(t *testing.T) { testutil.Bubble(t, testSessionCacheWithTLS13) }
+
+func testSessionCacheWithTLS13(t *testing.T) {
 	var shared, separate sync.Map
 	key := &[32]byte{1}
 	for name, c := range map[string]struct {
@@ -272,8 +275,9 @@ func roundRobin(caches ...*sync.Map) func(*tls.Config) {
 	}
 }
 
-func TestLoadBalancer(t *testing.T) {
-	t.Parallel()
+func TestLoadBalancer(t *testing.T) { testutil.Bubble(t, testLoadBalancer) }
+
+func testLoadBalancer(t *testing.T) {
 	a, b := new(sync.Map), new(sync.Map)
 	for name, c := range map[string]struct {
 		caches []*sync.Map

@@ -20,6 +20,7 @@ func (impatientConn) Read([]byte) (int, error) { return 0, io.EOF }
 // TestAbandonedHandshakeIsSkipped checks that a server neither exchanges keys nor signs for a client that has hung up
 // after its hello. The client closes only its own direction, so that the test can see what the server sends.
 func TestAbandonedHandshakeIsSkipped(t *testing.T) {
+	testutil.Large(t)
 	testutil.NeedsLinux(t, "POLLRDHUP")
 	source := newSource(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
 	l := testutil.Listen(t, "tcp", "127.0.0.1:0")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestHandshakeOfANodeIsAcknowledged(t *testing.T) {
+	testutil.Large(t)
 	nodes := Nodes{Source: newSource(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())}
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()

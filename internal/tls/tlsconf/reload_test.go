@@ -180,6 +180,7 @@ func TestReplacedCAClosesConnections(t *testing.T) {
 }
 
 func TestClosedConnectionsAreUntracked(t *testing.T) {
+	testutil.LargeButRaced(t)
 	s := newSource(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
 	connectNodes(t, s, s)
 	testutil.Eventually(t, "no connection is tracked", func() bool {

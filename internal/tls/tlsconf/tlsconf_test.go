@@ -74,11 +74,11 @@ func newSource(t testing.TB, dir string, r Request, now time.Time) *Source {
 	return s
 }
 
-// exchange connects a client to a server over loopback TCP, performs the handshake and echoes a short message. server
-// and client wrap the two ends of the connection. exchange returns the error seen at each end.
+// exchange connects a client to a server on the test's network, performs the handshake and echoes a short message.
+// server and client wrap the two ends of the connection. exchange returns the error seen at each end.
 func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atClient error) {
 	t.Helper()
-	l := testutil.Listen(t, "tcp", "127.0.0.1:0")
+	l := testutil.Listen(t, "tcp")
 	ended := make(chan error, 1)
 	go func() {
 		nc, err := l.Accept()
@@ -101,10 +101,7 @@ func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, a
 		}
 		ended <- err
 	}()
-	nc, err := net.Dial("tcp", l.Addr().String())
-	testutil.OK(t, err)
-	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(testutil.Timeout))
+	nc := testutil.Dial(t, "tcp", l.Addr().String())
 	c := client(nc)
 	if tc, ok := c.(*tls.Conn); ok {
 		atClient = Handshake(t.Context(), tc)
@@ -150,7 +147,9 @@ func plaintextConn(c net.Conn) net.Conn { return c }
 
 // TestHandshakes checks which combinations of client and server certificates may connect, and that both ends explain a
 // refusal in a readable sentence.
-func TestHandshakes(t *testing.T) {
+func TestHandshakes(t *testing.T) { testutil.Bubble(t, testHandshakes) }
+
+func testHandshakes(t *testing.T) {
 	dir, other, second := newCA(t, "prod"), newCA(t, "prod"), newCA(t, "test")
 	now := time.Now()
 	here := []string{"127.0.0.1", "cache.example"}
@@ -246,25 +245,23 @@ func TestHandshakes(t *testing.T) {
 			return tls.Client(c, cfg)
 		}, "client offered only unsupported versions", "requires a different TLS version"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			atServer, atClient := exchange(t, c.server, c.client)
-			for _, e := range []struct {
-				at   string
-				err  error
-				want string
-			}{{"server", atServer, c.atServer}, {"client", atClient, c.atClient}} {
-				switch {
-				case c.name == "plain bytes at a TLS server" && e.at == "client", c.name == "TLS at a plain server" &&
-					e.at == "server":
-				case e.want == "" && e.err != nil:
-					t.Errorf("%s: got error %v, want none", e.at, Explain(e.err))
-				case e.want != "" && (e.err == nil || !strings.Contains(Explain(e.err).Error(), e.want)):
-					t.Errorf("%s: got error %v, want %q", e.at, Explain(e.err), e.want)
-				case e.err != nil && !errors.Is(Explain(e.err), e.err):
-					t.Errorf("%s: Explain does not wrap the original error %v", e.at, e.err)
-				}
+		atServer, atClient := exchange(t, c.server, c.client)
+		for _, e := range []struct {
+			at   string
+			err  error
+			want string
+		}{{"server", atServer, c.atServer}, {"client", atClient, c.atClient}} {
+			switch {
+			case c.name == "plain bytes at a TLS server" && e.at == "client", c.name == "TLS at a plain server" &&
+				e.at == "server":
+			case e.want == "" && e.err != nil:
+				t.Errorf("%s, at the %s: got error %v, want none", c.name, e.at, Explain(e.err))
+			case e.want != "" && (e.err == nil || !strings.Contains(Explain(e.err).Error(), e.want)):
+				t.Errorf("%s, at the %s: got error %v, want %q", c.name, e.at, Explain(e.err), e.want)
+			case e.err != nil && !errors.Is(Explain(e.err), e.err):
+				t.Errorf("%s, at the %s: Explain does not wrap the original error %v", c.name, e.at, e.err)
 			}
-		})
+		}
 	}
 }
 
@@ -441,6 +438,10 @@ func TestKeyOfAnotherUser(t *testing.T) {
 // TestReplacedCARefusesOldCertificates checks that after the server's CA is replaced, a client with a certificate from
 // the old CA is refused, even if it has connected before and could resume its TLS session.
 func TestReplacedCARefusesOldCertificates(t *testing.T) {
+	testutil.Bubble(t, testReplacedCARefusesOldCertificates)
+}
+
+func testReplacedCARefusesOldCertificates(t *testing.T) {
 	dir := newCA(t, "prod")
 	now := time.Now()
 	f := issueCert(t, dir, Request{Role: Node, Name: "n1"}, now)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http/httptest"
+	"net/http"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,7 +32,9 @@ func serve(t *testing.T, l net.Listener) string {
 	return l.Addr().String()
 }
 
-func TestExplain(t *testing.T) {
+func TestExplain(t *testing.T) { testutil.Bubble(t, testExplain) }
+
+func testExplain(t *testing.T) {
 	dir := t.TempDir()
 	testutil.OK(t, tlsconf.InitCA(dir, "test", time.Now()))
 	made, err := tlsconf.NewCert(dir, tlsconf.Request{Role: tlsconf.Node, Name: "n1", Hosts: []string{"127.0.0.1"},
@@ -44,9 +46,10 @@ func TestExplain(t *testing.T) {
 	secure, err := testutil.Address(t, "TLS:127.0.0.1:0").WithTLS(&wire.TLS{Config: config}).Listen(t.Context())
 	testutil.OK(t, err)
 	withTLS, plain := serve(t, secure), serve(t, testutil.Listen(t, "tcp"))
-	web := httptest.NewServer(nil)
-	defer web.Close()
-	http := web.Listener.Addr().String()
+	webListener, webServer := testutil.Listen(t, "tcp"), new(http.Server)
+	go webServer.Serve(webListener)
+	defer webServer.Close()
+	web := webListener.Addr().String()
 	gone := testutil.Listen(t, "tcp")
 	nobody := gone.Addr().String()
 	gone.Close()
@@ -58,7 +61,7 @@ func TestExplain(t *testing.T) {
 	}{
 		{"IP:" + withTLS, io.EOF, "the server speaks TLS: its address is TLS:" + withTLS},
 		{"TLS:" + plain, syscall.ECONNRESET, "the server does not speak TLS: its address is IP:" + plain},
-		{"TLS:" + http, io.EOF, "the server does not speak TLS: its address is IP:" + http},
+		{"TLS:" + web, io.EOF, "the server does not speak TLS: its address is IP:" + web},
 		{"IP:" + plain, io.EOF, ""},
 		{"TLS:" + withTLS, io.EOF, ""},
 		{"IP:" + nobody, io.EOF, ""},

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -82,6 +83,7 @@ func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uin
 		return nodes[0].Leads()
 	})
 	testutil.OK(t, nodes[0].Raft.AddNonvoter("n4/00000001", "127.0.0.1:1"))
+	synctest.Wait() // Callers change fields that the leader's loop also sets.
 	return nodes[0]
 }
 

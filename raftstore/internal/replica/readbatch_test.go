@@ -124,8 +124,9 @@ func TestReadWaitsForTheNextRound(t *testing.T) {
 
 // TestDeposedDuringRound checks that a leader that is deposed during a quorum check does not serve the read, even if
 // the check succeeds.
-func TestDeposedDuringRound(t *testing.T) {
-	t.Parallel()
+func TestDeposedDuringRound(t *testing.T) { testutil.Bubble(t, testDeposedDuringRound) }
+
+func testDeposedDuringRound(t *testing.T) {
 	var now uint64
 	var n *Replica
 	other := func(context.Context) (uint64, error) {
@@ -174,10 +175,11 @@ func TestQuorumCheckCancellation(t *testing.T) {
 
 // TestReadIndexNeedsQuorum checks that a leader that cannot reach a quorum gives out no read index.
 func TestReadIndexNeedsQuorum(t *testing.T) {
-	t.Parallel()
-	down := func(context.Context) (uint64, error) { return 0, errors.New("down") }
-	_, n := startLeaderWithVoters(t, down, down)
-	if _, err := n.ReadIndex(context.Background()); err != batch.ErrRetry {
-		t.Errorf("a leader without a majority: %v", err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		down := func(context.Context) (uint64, error) { return 0, errors.New("down") }
+		_, n := startLeaderWithVoters(t, down, down)
+		if _, err := n.ReadIndex(context.Background()); err != batch.ErrRetry {
+			t.Errorf("a leader without a majority: %v", err)
+		}
+	})
 }

@@ -6,13 +6,16 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/routing/witness"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // TestProvenIndex checks that the leader of three voters skips the quorum check for a read only if the request comes
 // from another voter in the leader's own term.
-func TestProvenIndex(t *testing.T) {
+func TestProvenIndex(t *testing.T) { testutil.Bubble(t, testProvenIndex) }
+
+func testProvenIndex(t *testing.T) {
 	n := startLeader(t, nil)
 	term := n.Serving.Load()
 	other := serverid.ID("n2/00000001") // other is the ID of a follower. The leader is n1.
@@ -46,7 +49,9 @@ func TestProvenIndex(t *testing.T) {
 	}
 }
 
-func TestAcceptsWitness(t *testing.T) {
+func TestAcceptsWitness(t *testing.T) { testutil.Bubble(t, testAcceptsWitness) }
+
+func testAcceptsWitness(t *testing.T) {
 	n := startLeader(t, nil)
 	n.confirmedAt.Store(n.Clock.Read() + uint64(time.Hour.Milliseconds())) // The contact with a quorum stays recent.
 	self, _ := n.Raft.Member(n.ID)

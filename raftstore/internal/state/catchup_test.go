@@ -124,6 +124,7 @@ func isLocked(mu *sync.Mutex) bool {
 
 // TestFlushWaitsAtTheGate checks that a new flush writes nothing while the gate is locked.
 func TestFlushWaitsAtTheGate(t *testing.T) {
+	testutil.LargeButRaced(t)
 	m := newMachine(t, manualFlush)
 	c := newCompaction(t, m)
 	applyNext(t, m, at(1), addOp("new", 1000, "data"))

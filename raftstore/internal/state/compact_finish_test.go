@@ -31,6 +31,7 @@ func TestDrainReportsAFailedRecopy(t *testing.T) {
 
 // TestLastFlushIsCopied checks a flush that ends after the compaction has drained its backlog.
 func TestLastFlushIsCopied(t *testing.T) {
+	testutil.LargeButRaced(t)
 	m := newMachine(t, manualFlush)
 	c := newCompaction(t, m)
 	storePage(t, m, 0, 10)

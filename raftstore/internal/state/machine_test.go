@@ -207,17 +207,19 @@ func TestFailureEndsWaitingApply(t *testing.T) {
 
 // TestFlushBytes checks that exceeding FlushBytes triggers a flush each time, without waiting for FlushInterval.
 func TestFlushBytes(t *testing.T) {
-	o := manualFlush
-	o.FlushBytes = 1000
-	m := newMachine(t, o)
-	for i := range 5 {
-		applyNext(t, m, at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 1001))))
-		testutil.Eventually(t, "the entry is in the file", func() bool {
-			index, _ := m.Flushed()
-			applied, _ := m.Applied()
-			return index == applied
-		})
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		o := manualFlush
+		o.FlushBytes = 1000
+		m := newMachine(t, o)
+		for i := range 5 {
+			applyNext(t, m, at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 1001))))
+			testutil.Eventually(t, "the entry is in the file", func() bool {
+				index, _ := m.Flushed()
+				applied, _ := m.Applied()
+				return index == applied
+			})
+		}
+	})
 }
 
 func TestCloseFlushes(t *testing.T) {

@@ -85,6 +85,7 @@ func TestShrinkingChangesNothing(t *testing.T) {
 					t.Errorf("namespace %d keeps %d chunks for %d items", at, chunks, s.index.len())
 				}
 			}
+			m.cache.clear() // Only a read from the file needs the origin of a touched record.
 			if slotlessDump(t, m) != want || !slices.Equal(scanAll(t, m), wantKeys) {
 				t.Fatal("shrinking has changed the state")
 			}
@@ -125,6 +126,10 @@ func slotlessDump(t *testing.T, m *Machine) string {
 
 // TestFlusherReleasesAnEmptiedIndex checks that no part of an index keeps the size that it once had.
 func TestFlusherReleasesAnEmptiedIndex(t *testing.T) {
+	testutil.Bubble(t, testFlusherReleasesAnEmptiedIndex)
+}
+
+func testFlusherReleasesAnEmptiedIndex(t *testing.T) {
 	m := newMachine(t, Options{FlushInterval: time.Millisecond})
 	numbers := rand.New(rand.NewPCG(1, 0)).Perm(10 * chunkSize)
 	changeKeys(t, m, numbers, storeString)

@@ -207,6 +207,7 @@ func TestFailedWrite(t *testing.T) {
 // TestDiskFull checks that the machine stops cleanly when its state file cannot grow. It runs in a child process with a
 // file size limit.
 func TestDiskFull(t *testing.T) {
+	testutil.Large(t)
 	cmd := exec.Command(os.Args[0], "-test.run=^TestDiskFullChild$", "-test.v")
 	cmd.Env = append(os.Environ(), "STATE_CHILD="+t.TempDir())
 	out, err := cmd.CombinedOutput()

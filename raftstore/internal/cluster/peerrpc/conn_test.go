@@ -226,7 +226,9 @@ func TestPeersAreBounded(t *testing.T) {
 }
 
 // TestPeersCloseWaits checks that Close does not return until the background goroutines have finished.
-func TestPeersCloseWaits(t *testing.T) {
+func TestPeersCloseWaits(t *testing.T) { testutil.Bubble(t, testPeersCloseWaits) }
+
+func testPeersCloseWaits(t *testing.T) {
 	p := New(&slowNetwork{fails: io.EOF}, nil, noID)
 	asked, let, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	p.Term(context.Background(), peerAt("a"), func(uint64, error) {

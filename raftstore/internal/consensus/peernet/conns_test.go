@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
-	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
@@ -102,9 +101,11 @@ func (stuck) Server(_ context.Context, nc net.Conn) (net.Conn, string, error) {
 
 // TestCutStuckConnection checks that the server can abort a connection without waiting for the peer to finish the TLS
 // shutdown.
-func TestCutStuckConnection(t *testing.T) {
+func TestCutStuckConnection(t *testing.T) { testutil.Bubble(t, testCutStuckConnection) }
+
+func testCutStuckConnection(t *testing.T) {
 	served := make(chan net.Conn)
-	m, err := Listen("127.0.0.1:0", Options{Network: rawconn.TCP{}, Security: stuck{}, Logger: discard,
+	m, err := Listen("127.0.0.1:0", Options{Network: testutil.NetworkOf(t), Security: stuck{}, Logger: discard,
 		Serve: func(c net.Conn, _, _ serverid.ID) {
 			served <- c
 			io.Copy(io.Discard, c)
@@ -112,7 +113,7 @@ func TestCutStuckConnection(t *testing.T) {
 		}})
 	testutil.OK(t, err)
 	defer m.Close()
-	ours, err := dialPeer(t.Context(), rawconn.TCP{}, Peer{Address: m.Addr().String()})
+	ours, err := dialPeer(t.Context(), testutil.NetworkOf(t), Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
 	defer ours.Close()
 	if _, err := ours.Write([]byte("x")); err != nil {

@@ -98,9 +98,10 @@ func (unreachable) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 
 // TestSilentNodeGetsNoEntries checks that entries for an unreachable follower are freed while replication is blocked,
 // since the outage may be long.
-func TestSilentNodeGetsNoEntries(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	testutil.OK(t, err)
+func TestSilentNodeGetsNoEntries(t *testing.T) { testutil.Bubble(t, testSilentNodeGetsNoEntries) }
+
+func testSilentNodeGetsNoEntries(t *testing.T) {
+	l := testutil.Listen(t, "tcp")
 	var sends atomic.Bool
 	asked := make(chan struct{}, 1)
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{

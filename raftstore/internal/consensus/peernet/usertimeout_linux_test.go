@@ -15,7 +15,10 @@ import (
 // TestConnectionsAreNotStuck checks that dialed connections have a TCP user timeout, so that they are closed promptly
 // after a network or peer failure.
 func TestConnectionsAreNotStuck(t *testing.T) {
-	m := listen(t, refuseAll)
+	testutil.Large(t)
+	m, err := open(rawconn.TCP{}, "127.0.0.1:0", discard, refuseAll)
+	testutil.OK(t, err)
+	defer m.Close()
 	c, err := dialPeer(t.Context(), rawconn.TCP{}, Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
 	defer c.Close()

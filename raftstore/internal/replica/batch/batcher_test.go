@@ -81,7 +81,9 @@ func (c *resultCounter) waiter() Waiter {
 func removeOps(id string) []entry.Op { return []entry.Op{{Kind: entry.Remove, ID: []byte(id)}} }
 
 // TestBatchesAreBounded checks that queued operations are committed in order, in entries that respect the size limit.
-func TestBatchesAreBounded(t *testing.T) {
+func TestBatchesAreBounded(t *testing.T) { testutil.Bubble(t, testBatchesAreBounded) }
+
+func testBatchesAreBounded(t *testing.T) {
 	g := newGatedProposer(1000)
 	g.release = make(chan struct{})
 	const limit, ops = 1000, 300
@@ -124,7 +126,9 @@ func TestBatchesAreBounded(t *testing.T) {
 
 // TestEntriesEndTogether checks that a queued operation is proposed when the previous entry completes, even if another
 // entry completes at almost the same time.
-func TestEntriesEndTogether(t *testing.T) {
+func TestEntriesEndTogether(t *testing.T) { testutil.Bubble(t, testEntriesEndTogether) }
+
+func testEntriesEndTogether(t *testing.T) {
 	g := newGatedProposer(2)
 	g.release = make(chan struct{})
 	opts := testOptions(g, 1000, 2)
@@ -145,7 +149,9 @@ func TestEntriesEndTogether(t *testing.T) {
 }
 
 // TestSmallBatchesWait checks that while one entry is in flight, a second entry is proposed only once it is full.
-func TestSmallBatchesWait(t *testing.T) {
+func TestSmallBatchesWait(t *testing.T) { testutil.Bubble(t, testSmallBatchesWait) }
+
+func testSmallBatchesWait(t *testing.T) {
 	g := newGatedProposer(100)
 	g.release = make(chan struct{})
 	const limit = 16 * 200
@@ -180,7 +186,9 @@ func TestSmallBatchesWait(t *testing.T) {
 }
 
 // TestOrder checks that queued operations are committed in order, and that withdrawn operations are not committed.
-func TestOrder(t *testing.T) {
+func TestOrder(t *testing.T) { testutil.Bubble(t, testOrder) }
+
+func testOrder(t *testing.T) {
 	const ops = 600
 	g := newGatedProposer(ops)
 	g.release = make(chan struct{})
@@ -263,7 +271,9 @@ func TestLaneIsBounded(t *testing.T) {
 
 // TestCloseWithEntriesInFlight checks that every waiter is called when the batcher closes, whether its operations were
 // queued or in flight.
-func TestCloseWithEntriesInFlight(t *testing.T) {
+func TestCloseWithEntriesInFlight(t *testing.T) { testutil.Bubble(t, testCloseWithEntriesInFlight) }
+
+func testCloseWithEntriesInFlight(t *testing.T) {
 	for range 12 {
 		g := newGatedProposer(100)
 		g.release = make(chan struct{})
@@ -284,22 +294,26 @@ func TestCloseWithEntriesInFlight(t *testing.T) {
 }
 
 func TestClosedBatcher(t *testing.T) {
-	b := New(testOptions(newGatedProposer(10), 100, 1))
-	closeInTime(t, b)
-	var c resultCounter
-	b.Submit(noDeadline, removeOps("a"), c.waiter())
-	b.Propose(c.waiter())
-	b.Propose(nil)
-	c.all.Wait()
-	if c.bad != 2 {
-		t.Errorf("%d operations were rejected, want 2", c.bad)
-	}
-	b.Close()
+	testutil.Bubble(t, func(t *testing.T) {
+		b := New(testOptions(newGatedProposer(10), 100, 1))
+		closeInTime(t, b)
+		var c resultCounter
+		b.Submit(noDeadline, removeOps("a"), c.waiter())
+		b.Propose(c.waiter())
+		b.Propose(nil)
+		c.all.Wait()
+		if c.bad != 2 {
+			t.Errorf("%d operations were rejected, want 2", c.bad)
+		}
+		b.Close()
+	})
 }
 
 // TestTimestampsAreMonotonic checks that entry headers carry the timestamp from Options.Timestamp, even if it is ahead
 // of the wall clock, and that timestamps never decrease.
-func TestTimestampsAreMonotonic(t *testing.T) {
+func TestTimestampsAreMonotonic(t *testing.T) { testutil.Bubble(t, testTimestampsAreMonotonic) }
+
+func testTimestampsAreMonotonic(t *testing.T) {
 	g := newGatedProposer(10)
 	began := time.Now()
 	future := uint64(began.Add(time.Hour).UnixMilli())
@@ -327,11 +341,5 @@ func TestTimestampsAreMonotonic(t *testing.T) {
 
 func closeInTime(t *testing.T, b *Batcher) {
 	t.Helper()
-	done := make(chan struct{})
-	go func() { b.Close(); close(done) }()
-	select {
-	case <-done:
-	case <-time.After(time.Minute):
-		t.Fatal("Close did not return")
-	}
+	testutil.Returns(t, "Close", b.Close)
 }

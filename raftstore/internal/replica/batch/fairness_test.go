@@ -150,13 +150,15 @@ func TestRestoreSharesTheLog(t *testing.T) {
 // TestPriorityWindowIsBounded checks that small operations keep priority for at most maxPause, even after a large entry
 // that took an hour because the process was suspended.
 func TestPriorityWindowIsBounded(t *testing.T) {
-	b := New(testOptions(newGatedProposer(10), 1<<10, 2))
-	defer closeInTime(t, b)
-	b.await(func() ([]entry.Result, error) { return nil, nil },
-		&batch{lane: &b.large, proposed: time.Now().Add(-time.Hour)})
-	if left := time.Until(b.smallFirst.ends); left > maxPause {
-		t.Errorf("small operations have priority for %v, want at most maxPause", left)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		b := New(testOptions(newGatedProposer(10), 1<<10, 2))
+		defer closeInTime(t, b)
+		b.await(func() ([]entry.Result, error) { return nil, nil },
+			&batch{lane: &b.large, proposed: time.Now().Add(-time.Hour)})
+		if left := time.Until(b.smallFirst.ends); left > maxPause {
+			t.Errorf("small operations have priority for %v, want at most maxPause", left)
+		}
+	})
 }
 
 type proposerFunc func([]byte) func() ([]entry.Result, error)

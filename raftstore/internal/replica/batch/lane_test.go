@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
@@ -60,16 +61,18 @@ func TestBusyIsRefused(t *testing.T) {
 }
 
 func TestShouldShed(t *testing.T) {
-	soon, cancel := context.WithTimeout(t.Context(), queueTimeout)
-	defer cancel()
-	later, cancel := context.WithTimeout(t.Context(), time.Hour)
-	defer cancel()
-	if !ShouldShed(soon, ErrBusy) || ShouldShed(soon, ErrRetry) {
-		t.Error("a request with a near deadline must be shed after ErrBusy, but not after ErrRetry")
-	}
-	if ShouldShed(later, ErrBusy) || !errors.Is(ErrBusy, ErrRetry) {
-		t.Error("a request with a distant deadline must be retried after ErrBusy")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		soon, cancel := context.WithTimeout(t.Context(), queueTimeout)
+		defer cancel()
+		later, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if !ShouldShed(soon, ErrBusy) || ShouldShed(soon, ErrRetry) {
+			t.Error("a request with a near deadline must be shed after ErrBusy, but not after ErrRetry")
+		}
+		if ShouldShed(later, ErrBusy) || !errors.Is(ErrBusy, ErrRetry) {
+			t.Error("a request with a distant deadline must be retried after ErrBusy")
+		}
+	})
 }
 
 func addOps(id string, bytes int) []entry.Op {

@@ -188,6 +188,7 @@ func TestMetaBits(t *testing.T) {
 // page), and never crashes the process. bbolt reads the file on its own goroutine, where panics cannot be recovered, so
 // the test runs in a child process to detect a crash.
 func TestDamagedPages(t *testing.T) {
+	testutil.Large(t)
 	cmd := exec.Command(os.Args[0], "-test.run=^TestDamagedPagesChild$", "-test.v")
 	cmd.Env = append(os.Environ(), "BOLTFILE_CHILD=1")
 	out, err := cmd.CombinedOutput()

@@ -1,11 +1,14 @@
 package raftlog
 
 import (
+	"context"
 	"io"
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,13 +36,14 @@ func (m *member) campaign(t *testing.T) {
 // A slowDisk is an in-memory log whose writes can be blocked, to simulate a hung disk.
 type slowDisk struct {
 	memoryLog
-	hanging sync.RWMutex
+	resumed atomic.Pointer[chan struct{}] // closed when the latest hang ends
 }
 
 // hang blocks writes until resume is called or the test ends.
 func (d *slowDisk) hang(t *testing.T) (resume func()) {
-	d.hanging.Lock()
-	resume = sync.OnceFunc(d.hanging.Unlock)
+	resumed := make(chan struct{})
+	d.resumed.Store(&resumed)
+	resume = sync.OnceFunc(func() { close(resumed) })
 	t.Cleanup(resume)
 	return resume
 }
@@ -47,17 +51,21 @@ func (d *slowDisk) hang(t *testing.T) (resume func()) {
 func (d *slowDisk) StoreLog(e *raft.Log) error { return d.StoreLogs([]*raft.Log{e}) }
 
 func (d *slowDisk) StoreLogs(es []*raft.Log) error {
-	d.hanging.RLock()
-	defer d.hanging.RUnlock()
+	if resumed := d.resumed.Load(); resumed != nil {
+		<-*resumed
+	}
 	return d.memoryLog.StoreLogs(es)
 }
 
-// listener implements raft.StreamLayer over TCP.
-type listener struct{ net.Listener }
+// listener implements raft.StreamLayer on the test's network.
+type listener struct {
+	net.Listener
+	network testutil.Network
+}
 
-func (listener) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l listener) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	_, address, _ := strings.Cut(string(target), "=")
-	return net.DialTimeout("tcp", address, timeout)
+	return l.network.Dial(context.Background(), address)
 }
 
 type nopFSM struct{}
@@ -85,18 +93,17 @@ func startCluster(t *testing.T, n int) []*member {
 
 func newMember(t *testing.T, id raft.ServerID) *member {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	testutil.OK(t, err)
+	l := listener{testutil.Listen(t, "tcp"), testutil.NetworkOf(t)}
 	m := &member{id: id, address: raft.ServerAddress(l.Addr().String()), disk: &slowDisk{memoryLog: newMemoryLog()}}
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = id
 	cfg.LogOutput = io.Discard
-	// Long timeouts prevent spontaneous elections. The node that the test tells to campaign then stays the leader,
-	// however slow the machine is.
+	// Long timeouts prevent spontaneous elections. The node that the test tells to campaign then stays the leader.
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = time.Hour, time.Hour, time.Hour
 	log := openWithFiles(t, m.disk, Options{Self: serverid.ID(id)})
-	network := raft.NewNetworkTransport(listener{l}, 2, 5*time.Second, io.Discard)
+	network := raft.NewNetworkTransport(l, 2, 5*time.Second, io.Discard)
 	m.send = peernet.NewTransport(id, network, peernet.Hooks{Durable: log.WaitDurable})
+	var err error
 	m.raft, err = raft.NewRaft(cfg, nopFSM{}, log, log, raft.NewInmemSnapshotStore(), m.send)
 	testutil.OK(t, err)
 	log.Started(func() bool {
@@ -119,7 +126,9 @@ func (m *member) last() uint64 {
 
 // TestUnsyncedLeader checks that followers receive entries while the leader's disk hangs, and that the leader's
 // unsynced copy does not count toward a quorum.
-func TestUnsyncedLeader(t *testing.T) {
+func TestUnsyncedLeader(t *testing.T) { testutil.Bubble(t, testUnsyncedLeader) }
+
+func testUnsyncedLeader(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		members := startCluster(t, n)
 		leader := members[0]
@@ -145,6 +154,7 @@ func TestUnsyncedLeader(t *testing.T) {
 			})
 			// Force a round trip to the followers, so that Raft has had a chance to process their acknowledgments.
 			testutil.OK(t, leader.raft.VerifyLeader().Error())
+			synctest.Wait()
 			if c := leader.raft.CommitIndex(); c > before {
 				t.Errorf("%d nodes, round %d: commit index is %d, but leader's disk ends at %d", n, warm, c, before)
 			}
@@ -160,12 +170,15 @@ func TestUnsyncedLeader(t *testing.T) {
 }
 
 // TestUnsyncedOthers checks that an entry is not committed while it is on the leader's disk only.
-func TestUnsyncedOthers(t *testing.T) {
+func TestUnsyncedOthers(t *testing.T) { testutil.Bubble(t, testUnsyncedOthers) }
+
+func testUnsyncedOthers(t *testing.T) {
 	members := startCluster(t, 3)
 	leader := members[0]
 	resume := []func(){members[1].disk.hang(t), members[2].disk.hang(t)}
 	f := leader.raft.Apply([]byte("x"), 0)
 	testutil.Eventually(t, "the leader has stored the entry", func() bool { return leader.last() >= 4 })
+	synctest.Wait()
 	if c := leader.raft.CommitIndex(); c >= leader.last() {
 		t.Errorf("entry %d was committed without a quorum", c)
 	}
@@ -177,7 +190,9 @@ func TestUnsyncedOthers(t *testing.T) {
 
 // TestLastVoterSyncs has a leader remove the only other voter while the leader's disk hangs. It checks that no entry is
 // committed before it is on the leader's disk.
-func TestLastVoterSyncs(t *testing.T) {
+func TestLastVoterSyncs(t *testing.T) { testutil.Bubble(t, testLastVoterSyncs) }
+
+func testLastVoterSyncs(t *testing.T) {
 	members := startCluster(t, 2)
 	leader := members[0]
 	resume := leader.disk.hang(t)
@@ -185,6 +200,7 @@ func TestLastVoterSyncs(t *testing.T) {
 	applied := leader.raft.Apply([]byte("x"), 0)
 	removed := leader.raft.RemoveServer(members[1].id, 0, 0)
 	testutil.Eventually(t, "the follower has the entry", func() bool { return members[1].last() > before })
+	synctest.Wait()
 	if c := leader.raft.CommitIndex(); c > before {
 		t.Errorf("commit index is %d, but leader's disk ends at %d", c, before)
 	}
@@ -196,6 +212,7 @@ func TestLastVoterSyncs(t *testing.T) {
 	resume = leader.disk.hang(t)
 	before = leader.last()
 	applied = leader.raft.Apply([]byte("y"), 0)
+	synctest.Wait()
 	if c := leader.raft.CommitIndex(); c > before {
 		t.Errorf("sole voter: commit index is %d, but the disk ends at %d", c, before)
 	}
