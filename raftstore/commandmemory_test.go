@@ -20,6 +20,7 @@ import (
 // TestFullFollowerForwardsFewLargeWrites counts the concurrent writes that a follower sends to the leader before the
 // first of them has committed.
 func TestFullFollowerForwardsFewLargeWrites(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const writes = 40
 	for _, test := range []struct {
 		name                           string

@@ -20,6 +20,7 @@ import (
 // client keeps creating and deleting keys. Overwriting an existing key does not change the list, so such a write must
 // not wait for the transaction.
 func TestKeySetReaderDoesNotStarve(t *testing.T) {
+	testutil.LargeButRaced(t)
 	t.Run("memory", func(t *testing.T) {
 		testutil.Bubble(t, func(t *testing.T) {
 			m := store.NewMemory(0)

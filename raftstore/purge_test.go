@@ -89,6 +89,7 @@ func startPurge(ctx context.Context, n *testcluster.Node) <-chan error {
 
 // TestPurge removes data in every way, purges a busy cluster, and searches all its files.
 func TestPurge(t *testing.T) {
+	testutil.LargeButRaced(t)
 	t.Parallel()
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
 		t.Run(kind.String(), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 // TestNodeStaysReadyAfterCheckReady checks that a background check that began during a partition does not overrule a
 // later CheckReady. The partitions have different lengths, so that some end just before the background check times out.
 func TestNodeStaysReadyAfterCheckReady(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		const step = 20 * time.Millisecond
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second })

@@ -143,6 +143,7 @@ func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 // entries too. A follower that installs it must accept the entries after the claimed index, and end up with the
 // leader's state and membership. The test restarts the follower at various points.
 func TestFollowerWithContentAhead(t *testing.T) {
+	testutil.LargeButRaced(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		bytes := statedump.File(t, h.state(t, aheadContent))

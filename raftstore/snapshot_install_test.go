@@ -16,7 +16,10 @@ import (
 
 // TestOwnSnapshotIsOnDisk checks that a node flushes its state file before it records its own snapshot. The process may
 // crash immediately after the log has been trimmed.
-func TestOwnSnapshotIsOnDisk(t *testing.T) { testutil.Bubble(t, testOwnSnapshotIsOnDisk) }
+func TestOwnSnapshotIsOnDisk(t *testing.T) {
+	testutil.LargeButRaced(t)
+	testutil.Bubble(t, testOwnSnapshotIsOnDisk)
+}
 
 func testOwnSnapshotIsOnDisk(t *testing.T) {
 	h := aheadHistory()

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/system"
 )
 
 // Go's TLS client never resumes a TLS 1.2 session by ID. To test this kind of resumption, this file records Go's
@@ -98,7 +100,7 @@ func resumesID(ctx context.Context, s *Server, x *Session) (bool, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, connTimeout)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", s.resolved)
+	c, err := system.Current().Dial(ctx, "tcp", s.resolved)
 	if err != nil {
 		return false, err
 	}

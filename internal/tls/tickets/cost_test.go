@@ -35,6 +35,7 @@ func (c *countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond
 // TestCostOfAFleet checks that a thousand agents put little load on the store during one simulated hour that includes a
 // key rotation. The agents write no files.
 func TestCostOfAFleet(t *testing.T) {
+	testutil.Large(t)
 	const agents, long = 1000, time.Hour
 	memory := store.NewMemory(0)
 	defer memory.Close()

@@ -145,6 +145,12 @@ func largeKeyCert(t *testing.T) []byte {
 // plaintextConn returns c unchanged. It stands for a client or server that does not use TLS.
 func plaintextConn(c net.Conn) net.Conn { return c }
 
+// hangUp closes the sending direction of c, like a server that does not understand its client.
+func hangUp(c net.Conn) net.Conn {
+	_ = c.(interface{ CloseWrite() error }).CloseWrite()
+	return c
+}
+
 // TestHandshakes checks which combinations of client and server certificates may connect, and that both ends explain a
 // refusal in a readable sentence.
 func TestHandshakes(t *testing.T) { testutil.Bubble(t, testHandshakes) }
@@ -238,7 +244,7 @@ func testHandshakes(t *testing.T) {
 		{"a client with a large key", server(n1, nodes), client(large, named("n1")), "an RSA key of 4104 bits",
 			"refused our certificate"},
 		{"plain bytes at a TLS server", server(n1, users), plaintextConn, "does not speak TLS", ""},
-		{"TLS at a plain server", plaintextConn, client(web, host), "", "may not speak TLS"},
+		{"TLS at a plain server", hangUp, client(web, host), "", "may not speak TLS"},
 		{"too old a version", server(n1, users), func(c net.Conn) net.Conn {
 			cfg := web.Client(host)
 			cfg.MinVersion, cfg.MaxVersion = TLS12, TLS12

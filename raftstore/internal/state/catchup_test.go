@@ -79,6 +79,7 @@ func TestBacklogCountsBytes(t *testing.T) {
 // TestFlushesDoNotWaitForTheBacklog stores a new value for each value that a compaction copies while flushes can run,
 // so its rounds never shrink. The compaction must end, and flushes may wait only for the writes during one batch.
 func TestFlushesDoNotWaitForTheBacklog(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const perBatch, backlog = 8, 3 * 8
 	m := newMachine(t, manualFlush)
 	c := newCompaction(t, m)
