@@ -71,8 +71,13 @@ func TestConn(t *testing.T) {
 	}
 }
 
-// TestUserTimeout checks that SetUserTimeout sets the TCP_USER_TIMEOUT socket option, and fails on a closed connection.
-func TestUserTimeout(t *testing.T) {
+func TestSocketOptions(t *testing.T) {
+	t.Run("user timeout", testUserTimeout)
+	t.Run("no descriptors", testNoDescriptors)
+}
+
+// testUserTimeout checks that SetUserTimeout sets the TCP_USER_TIMEOUT socket option, and fails on a closed connection.
+func testUserTimeout(t *testing.T) {
 	nc := testutil.Dial(t, "tcp", testutil.Listen(t, "tcp").Addr().String())
 	c := Of(nc)
 	testutil.OK(t, c.SetUserTimeout(1500*time.Millisecond))
@@ -108,9 +113,9 @@ func TestNeverBlocks(t *testing.T) {
 	}
 }
 
-// TestNoDescriptors checks that a peer cannot send file descriptors after RefuseDescriptors, if the kernel supports
+// testNoDescriptors checks that a peer cannot send file descriptors after RefuseDescriptors, if the kernel supports
 // SO_PASSRIGHTS.
-func TestNoDescriptors(t *testing.T) {
+func testNoDescriptors(t *testing.T) {
 	l := listen(t)
 	RefuseDescriptors(l)
 	raw, err := l.SyscallConn()

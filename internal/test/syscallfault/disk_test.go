@@ -117,7 +117,6 @@ func TestLastingFault(t *testing.T) {
 }
 
 func TestCallsAreListed(t *testing.T) {
-	testutil.Large(t)
 	d := newDisk(t, Fault{})
 	d.ReportFree(1 << 20)
 	const segment = "00000000000000000001-000000000000000a.wal"
