@@ -74,7 +74,9 @@ func TestShrinkingChangesNothing(t *testing.T) {
 			shuffled := slices.Clone(numbers)
 			random.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
 			kept := shuffled[:900]
-			changeKeys(t, m, kept[:300], touchKey)
+			changeKeys(t, m, kept[:150], touchKey)
+			m.cache.clear() // A touched record has an origin only if its value is not cached.
+			changeKeys(t, m, kept[150:300], touchKey)
 			changeKeys(t, m, kept[300:600], storeString)
 			changeKeys(t, m, shuffled[len(kept):], eraseKey)
 			want, wantKeys := slotlessDump(t, m), scanAll(t, m)
@@ -85,7 +87,7 @@ func TestShrinkingChangesNothing(t *testing.T) {
 					t.Errorf("namespace %d keeps %d chunks for %d items", at, chunks, s.index.len())
 				}
 			}
-			m.cache.clear() // Only a read from the file needs the origin of a touched record.
+			m.cache.clear() // The reads must use the origins.
 			if slotlessDump(t, m) != want || !slices.Equal(scanAll(t, m), wantKeys) {
 				t.Fatal("shrinking has changed the state")
 			}
