@@ -86,7 +86,8 @@ func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, a
 			ended <- err
 			return
 		}
-		defer nc.Close()
+		t.Cleanup(func() { nc.Close() })
+		defer hangUp(nc) // After a Close, the client's write could fail before the client has read the alert.
 		nc.SetDeadline(time.Now().Add(testutil.Timeout))
 		c := server(nc)
 		if tc, ok := c.(*tls.Conn); ok {
