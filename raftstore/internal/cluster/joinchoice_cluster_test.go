@@ -55,6 +55,7 @@ func TestJoinsFormOneCluster(t *testing.T) {
 }
 
 func TestJoinPrefersTheNodeWithTheGrants(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		nodes, at := startStandalone(t, 5, rafttest.NewAuthority(t).Secure)
 		for _, name := range []string{"n1", "n2", "n4", "n5"} {
@@ -84,6 +85,7 @@ func TestJoinPrefersACluster(t *testing.T) {
 }
 
 func TestJoinKeepsListedData(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const advice = "whose data you want to keep"
 	testutil.RunBubble(t, "standalone nodes", func(t *testing.T) {
 		nodes, at := startStandalone(t, 5)

@@ -78,6 +78,7 @@ func wantCode(t *testing.T, c fronttest.Client, command, want string) {
 }
 
 func TestFullMemoryRefusesOnlyNewKeys(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, smallMemory)
 		c.Newest()

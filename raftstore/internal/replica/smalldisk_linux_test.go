@@ -55,6 +55,7 @@ func writeValuesSteadily(t *testing.T, n *testcluster.Node, writes, keys, size i
 }
 
 func TestSlowBackupRefusesNoWrite(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, onSmallDisk(t))
 		defer c.Stop()
@@ -79,6 +80,7 @@ func TestSlowBackupRefusesNoWrite(t *testing.T) {
 
 // TestBackupFinishesNearTheReserve checks that a backup is not aborted while no write is about to be refused.
 func TestBackupFinishesNearTheReserve(t *testing.T) {
+	testutil.LargeButRaced(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, onSmallDisk(t))
 		defer c.Stop()
