@@ -158,7 +158,7 @@ func TestWriteThatWaitsForANodeIsCheckedAgain(t *testing.T) {
 }
 
 // TestUnsentForwardedCommandIsCheckedAgain loses a connection on which a forwarded command is still queued. The proxy
-// then sends that command on its next connection, instead of settling it.
+// then sends that command on its next connection, instead of settling it, and the leader declines it as late.
 func TestUnsentForwardedCommandIsCheckedAgain(t *testing.T) {
 	for name, c := range shopChanges {
 		testutil.RunBubble(t, name, func(t *testing.T) {

@@ -26,6 +26,8 @@ import (
 //     Test: TestSharedCommitOmitsABlockedClient.
 //  6. No node knows the clients of a proxy, so their writes come with a check, which the proxy makes before each
 //     attempt. Tests: TestResendNeedsPasswordAndRights, TestWriteThatWaitsForANodeIsCheckedAgain.
+//     A forwarded command needs no such check. It is executed at most once, and declined if it arrives late.
+//     Test: TestUnsentForwardedCommandIsCheckedAgain.
 //
 // On a proxy, only the clients with a password have rights to check. If a node refuses a batch, its transactions are
 // retried one at a time, so only those that lack access fail (see mayFitAlone).
@@ -134,18 +136,4 @@ func recheckCommit(w *resend.Write, clients clientSet, parts []wire.Part) {
 		return !slices.ContainsFunc(parts, func(p wire.Part) bool { return !r.MayApply(&p) })
 	}
 	w.Recheck = func() error { return access.Clients(clients).Recheck(allows) }
-}
-
-// recheckForwarded makes a proxy send w, the forwarded request for txns, only while their first client has the rights
-// planned. After any change of the rules, the engine executes the commands itself, and so checks what they use.
-func recheckForwarded(w *resend.Write, txns []*Txn, planned *access.Rights) {
-	if !txns[0].Client.IsCheckedByProxy() {
-		return
-	}
-	var clients clientSet
-	for _, txn := range txns {
-		clients.add(txn.Client)
-	}
-	isUnchanged := func(*access.Rights) bool { return clients[0].Latest() == planned }
-	w.Recheck = func() error { return access.Clients(clients).Recheck(isUnchanged) }
 }
