@@ -63,8 +63,7 @@ func TestProxy(t *testing.T) {
 		defer store.Close()
 		serve(t, dir+"/s1", store)
 		p := start(t, "-listen", "UNIX:"+dir+"/c", "-listen", "IP:127.0.0.1:0", "-server", "UNIX:"+dir+"/s1",
-			"-connect",
-			"UNIX:"+dir+"/s2",
+			"-connect", "UNIX:"+dir+"/s2",
 			"-mintimeout", "60000", "-admin", "UNIX:"+dir+"/admin")
 		if len(p.clients) != 2 || len(p.admins) != 1 {
 			t.Fatalf("listening on %q and %q, want 2 client addresses and 1 admin address", p.clients, p.admins)
@@ -297,8 +296,7 @@ func TestFailedStartIsReportedOnce(t *testing.T) {
 		}
 		path := filepath.Join(t.TempDir(), "log")
 		if err := run(t.Context(), []string{"-server", "IP:127.0.0.1:1", "-listen", "UNIX:/none/there/s", "-log-file",
-			path},
-			io.Discard, io.Discard); err == nil {
+			path}, io.Discard, io.Discard); err == nil {
 			t.Error("run succeeded, want an error")
 		}
 		if b, err := os.ReadFile(path); err != nil || strings.Count(string(b), "msg=stopped") != 1 ||

@@ -34,8 +34,7 @@ func TestCheckWarnsAboutUncoveredHost(t *testing.T) {
 		} {
 			var out, log bytes.Buffer
 			testutil.OK(t, run(t.Context(), append(strings.Fields(args), "-check", "-node", "n1", "-certs", certs,
-				"-data",
-				testutil.ShortDir(t)), &out, &log))
+				"-data", testutil.ShortDir(t)), &out, &log))
 			if strings.Count(log.String(), refusable) != warnings ||
 				strings.Count(log.String(), "valid for 127.0.0.1, not for 127.0.0.2") != warnings {
 				t.Errorf("%s: want %d warnings, got %s", args, warnings, &log)

@@ -24,8 +24,7 @@ func TestLinksRaftAndBoltModules(t *testing.T) {
 			"go.etcd.io/bbolt",
 		} {
 			if !slices.ContainsFunc(info.Deps, func(m *debug.Module) bool {
-				return m.Path == path &&
-					m.Replace == nil
+				return m.Path == path && m.Replace == nil
 			}) {
 				t.Errorf("dc_server does not link %s", path)
 			}

@@ -60,8 +60,7 @@ func TestStopsWhileOutputIsStuck(t *testing.T) {
 		t.Cleanup(func() { close(out.release) })
 		p := startFunc(t, func(ctx context.Context, _, stderr io.Writer) error {
 			return run(ctx, []string{"-memory", "-listen", "IP:127.0.0.1:0", "-progress", "1", "-log-format", "json"},
-				out,
-				stderr)
+				out, stderr)
 		})
 		wantResponse(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
 		<-out.called

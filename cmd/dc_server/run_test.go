@@ -65,8 +65,7 @@ func wantResponse(t *testing.T, c net.Conn, op wire.Op, payload []byte, want str
 func TestMemoryServer(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		p := start(t, "-memory", "-listen", "IP:127.0.0.1:0", "-listen", "UNIX:"+filepath.Join(t.TempDir(), "sock"),
-			"-progress",
-			"2")
+			"-progress", "2")
 		if len(p.clients) != 2 || len(p.admins) != 0 {
 			t.Fatalf("listens on %q and %q", p.clients, p.admins)
 		}
@@ -74,8 +73,7 @@ func TestMemoryServer(t *testing.T) {
 		wantResponse(t, c, wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
 		wantResponse(t, c, wire.OpGet, []byte("id"), "data")
 		testutil.Eventually(t, "a line of progress", func() bool {
-			return strings.Contains(p.Out.String(),
-				"sessions 1")
+			return strings.Contains(p.Out.String(), "sessions 1")
 		})
 		testutil.OK(t, p.Stop())
 		if _, err := system.Current().Dial(t.Context(), "tcp", p.clients[0]); err == nil {
@@ -89,8 +87,7 @@ func TestDurableServer(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	args := []string{"-listen", "IP:127.0.0.1:0", "-data", dir, "-node", "n1", "-timeout", longTimeout}
 	p := start(t, args...)
-	wantResponse(t, p.dial(), wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout),
-		"\x00")
+	wantResponse(t, p.dial(), wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
 	socket := filepath.Join(dir, "admin.sock")
 	if info, err := os.Stat(socket); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the admin socket is %v, %v", info, err)

@@ -211,8 +211,7 @@ func TestWarnsOfPlaintextListener(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- run(ctx, []string{"-memory", "-listen", listen}, out, out) }()
 			testutil.Eventually(t, "it has started", func() bool {
-				return strings.Contains(out.String(),
-					"msg=started")
+				return strings.Contains(out.String(), "msg=started")
 			})
 			cancel()
 			if err := <-ended; err != nil {

@@ -70,8 +70,7 @@ func TestProbesAndTypingErrorsCauseNoWarning(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		p := startObserved(t, "-redis", "IP:127.0.0.1:0")
 		for _, request := range []string{"GTE a", "SET a", "CONFIG SET appendonly maybe", "LATENCY HISTOGRAM",
-			"HELLO 4",
-			"CLIENT MAINT_NOTIFICATIONS ON", "DEBUG SLEEP 0", "CLUSTER INFO", "EVALSHA 0 0"} {
+			"HELLO 4", "CLIENT MAINT_NOTIFICATIONS ON", "DEBUG SLEEP 0", "CLUSTER INFO", "EVALSHA 0 0"} {
 			p.sendRepeatedly("Redis", request, 20)
 		}
 		p.sendRepeatedly("Redis", "FLUSHDB", 2)
@@ -254,8 +253,7 @@ func TestClientCertificatesCauseWarnings(t *testing.T) {
 			testutil.OK(t, err)
 			config := clientTLS(t, ca, "n1").Config
 			config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-				return &pair,
-					nil
+				return &pair, nil
 			}
 			c := tls.Client(p.dial(), config)
 			defer c.Close()

@@ -49,8 +49,7 @@ func TestRun(t *testing.T) {
 		testutil.OK(t, c.Add(t.Context(), []byte("\xca\xfe"), []byte("hello"), time.Minute))
 		c.Close()
 		testutil.Eventually(t, "the connection's end", func() bool {
-			return strings.Contains(d.Out.String(),
-				"close  ")
+			return strings.Contains(d.Out.String(), "close  ")
 		})
 		testutil.OK(t, d.Stop())
 		want := []string{"open     from ", "-> ADD      uid=1          id=cafe               5 B  timeout 1m",
@@ -130,8 +129,7 @@ func TestOutputPipeWithoutAReader(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "pipe")
 		testutil.OK(t, syscall.Mkfifo(path, 0o600))
 		err := run(t.Context(), strings.Fields("-listen IP:127.0.0.1:0 -server IP:127.0.0.1:1 -output "+path),
-			io.Discard,
-			io.Discard)
+			io.Discard, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), "-output: open "+path+": named pipe has no reader") {
 			t.Errorf("got %v", err)
 		}

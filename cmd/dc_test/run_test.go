@@ -221,8 +221,7 @@ func TestBenchTimeout(t *testing.T) {
 func TestBenchWithoutServer(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		status, out, errs := dcTest(t.Context(), "-bench", "-connect", "UNIX:/nobody/listens", "-duration", "50ms",
-			"-mix",
-			"add=1")
+			"-mix", "add=1")
 		if status != 1 || !strings.Contains(errs, "connect to UNIX:/nobody/listens") {
 			t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 		}
@@ -239,8 +238,7 @@ func TestReport(t *testing.T) {
 		link := filepath.Join(t.TempDir(), "link")
 		testutil.OK(t, os.Symlink(path, link))
 		status, out, errs := dcTest(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1",
-			"-report",
-			link)
+			"-report", link)
 		if status != 0 || !strings.Contains(out, "no errors") {
 			t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 		}
@@ -280,8 +278,7 @@ func TestReportThatCannotBeWritten(t *testing.T) {
 			filepath.Join(dir, "\x00.htm"): "invalid argument",
 		} {
 			status, out, errs := dcTest(t.Context(), "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1",
-				"-report",
-				path)
+				"-report", path)
 			if status != 1 || out != "" || !strings.HasPrefix(errs, "dc_test: -report: ") ||
 				!strings.Contains(errs, says) {
 				t.Errorf("%q: status %d, want %q\n%s%s", path, status, says, out, errs)

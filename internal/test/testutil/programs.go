@@ -1,6 +1,7 @@
 package testutil
 
 import (
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -40,9 +41,13 @@ func Programs(dir string, names ...string) (string, error) {
 	return dir, nil
 }
 
-// Around implements TestMain for a package whose tests share a fixture. It calls start with a temporary directory, runs
-// the tests, calls stop, and exits the process.
+// Around implements TestMain for a package whose large tests share a fixture. It calls start with a temporary
+// directory, runs the tests, calls stop, and exits the process. Under -short, it only runs the tests.
 func Around(m *testing.M, start func(dir string) error, stop func()) {
+	flag.Parse()
+	if testing.Short() {
+		os.Exit(m.Run())
+	}
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "dc-shared-")
 		if err != nil {

@@ -3,7 +3,6 @@ package accessrules
 import (
 	"crypto/tls"
 	"errors"
-	"flag"
 	"io"
 	"log/slog"
 	"net"
@@ -29,11 +28,7 @@ const secret = "hush"
 var bin string
 
 func TestMain(m *testing.M) {
-	flag.Parse()
 	testutil.Around(m, func(dir string) (err error) {
-		if testing.Short() { // Only large tests run the programs.
-			return nil
-		}
 		bin, err = testutil.Programs(dir, "dc_server", "dc_client", "dc_admin")
 		return err
 	}, func() {})

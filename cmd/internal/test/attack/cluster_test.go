@@ -6,7 +6,6 @@ package attack
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -73,10 +72,6 @@ func onlyWithMakeAttack(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if testing.Short() { // All tests of this package are large, so none will need the cluster.
-		os.Exit(m.Run())
-	}
 	testutil.Around(m, cluster.start, cluster.stop)
 }
 
