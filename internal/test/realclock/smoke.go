@@ -9,4 +9,6 @@ var smokeTests = map[string][]string{
 	"cmd/internal/daemon":        {"TestDetachedDaemon", "TestDropPrivileges", "TestSystemdNotifications"},
 	"internal/base/rawconn":      {"TestConn", "TestOwnedBy", "TestPeerClosed", "TestSocketOptions"},
 	"internal/test/syscallfault": {"TestCallsAreListed", "TestFaultsAndPowerCuts"},
+	"wire":                       {"TestRealSockets"},
+	"wire/sessiond":              {"TestOverUDP"},
 }
