@@ -81,17 +81,18 @@ func parseRestoreOptions(query url.Values) (with raftstore.RestoreOptions, err e
 
 // parseDatabaseLists returns the databases in all values of the named parameter, each of which is a list such as
 // "1,4-9".
-func parseDatabaseLists(query url.Values, name string) (all []int, err error) {
+func parseDatabaseLists(query url.Values, name string) ([]int, error) {
+	var all dblist.Set
 	for _, list := range query[name] {
 		for word := range strings.SplitSeq(list, ",") {
 			databases, ok := dblist.ParseRange(word)
 			if !ok {
 				return nil, badRequest(name + " takes numbers from 0 to 63, or ranges such as 4-9, separated by commas")
 			}
-			all = sortedSet(all, databases)
+			all |= dblist.Of(databases...)
 		}
 	}
-	return all, nil
+	return all.List(), nil
 }
 
 // explainRestoreError adds a hint for each reason for which a restore was refused.

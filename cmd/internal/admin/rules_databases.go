@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/data/dblimit"
+	"github.com/distcache/distcache/internal/data/dblist"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -39,11 +40,11 @@ type databaseNode interface {
 
 var _ databaseNode = (*raftstore.Store)(nil)
 
-// describeDatabases describes the databases with the given numbers, as the rule for pattern in p sees them.
+// describeDatabases describes the given databases, as the rule for pattern in p sees them.
 func (s *Server) describeDatabases(ctx context.Context, p *access.Policy, pattern string,
-	numbers []int) ([]RuleDatabase, error) {
+	databases dblist.Set) ([]RuleDatabase, error) {
 	node, ok := s.node.(databaseNode)
-	if !ok || len(numbers) == 0 {
+	if !ok || databases == 0 {
 		return nil, nil
 	}
 	inUse, err := node.Databases(ctx)
@@ -58,36 +59,21 @@ func (s *Server) describeDatabases(ctx context.Context, p *access.Policy, patter
 		if other == pattern {
 			continue
 		}
-		for _, db := range databasesIn(p.Rules[other]) {
+		for _, db := range p.Rules[other].Databases().List() {
 			all[db].OtherRules = append(all[db].OtherRules, other)
 		}
 	}
 	var list []RuleDatabase
-	for _, db := range numbers {
+	for _, db := range databases.List() {
 		all[db].DB = db
 		list = append(list, all[db])
 	}
 	return list, nil
 }
 
-// databasesIn returns the databases that r names, in ascending order.
-func databasesIn(r access.Rule) []int { return sortedSet(r.Write.Databases, r.Read.Databases) }
-
 // gainedDatabases returns the databases to which the rule next gives more access than the rule old.
-func gainedDatabases(old, next access.Rule) []int {
-	return sortedSet(without(next.Write.Databases, old.Write.Databases), without(next.Read.Databases, databasesIn(old)))
-}
-
-// sortedSet returns the elements of lists in ascending order, each once.
-func sortedSet(lists ...[]int) []int {
-	all := slices.Concat(lists...)
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-// without returns the elements of list that are not in unwanted.
-func without(list, unwanted []int) []int {
-	return slices.DeleteFunc(slices.Clone(list), func(db int) bool { return slices.Contains(unwanted, db) })
+func gainedDatabases(old, next access.Rule) dblist.Set {
+	return (next.Writable() &^ old.Writable()) | (next.Databases() &^ old.Databases())
 }
 
 // replaceLimit returns the parts of a commit that give d the limit next. The commit fails if another request has

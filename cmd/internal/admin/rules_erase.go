@@ -95,7 +95,7 @@ func (s *Server) planErasure(ctx context.Context, p *access.Policy, req *AccessR
 // describeRemoval describes the databases of the rule for pattern in p, with the reasons not to erase them.
 func (s *Server) describeRemoval(ctx context.Context, p *access.Policy, pattern string) ([]RuleDatabase, error) {
 	rule := p.Rules[pattern]
-	list, err := s.describeDatabases(ctx, p, pattern, databasesIn(rule))
+	list, err := s.describeDatabases(ctx, p, pattern, rule.Databases())
 	for i := range list {
 		switch d := &list[i]; {
 		case len(d.OtherRules) > 0:
@@ -168,10 +168,10 @@ func keepFunctions(ctx context.Context, s store.Keyspace) (wire.Part, error) {
 
 // checkErased returns the current policy. It returns an error if an erased database holds keys, but has no new owner.
 func (s *Server) checkErased(ctx context.Context, name string, databases []RuleDatabase) (*access.Policy, error) {
-	var erased, refilled []int
+	var erased, refilled dblist.Set
 	for _, d := range databases {
 		if d.Erased {
-			erased = append(erased, d.DB)
+			erased |= dblist.Of(d.DB)
 		}
 	}
 	// The keys are counted before the policy is read, so that the policy has the rule of any new owner of these keys.
@@ -185,16 +185,16 @@ func (s *Server) checkErased(ctx context.Context, name string, databases []RuleD
 	}
 	for _, d := range now {
 		if d.Keys > 0 {
-			refilled = append(refilled, d.DB)
+			refilled |= dblist.Of(d.DB)
 		}
 	}
 	for _, rule := range p.Rules {
-		refilled = without(refilled, rule.Write.Databases)
+		refilled &^= rule.Writable()
 	}
-	if len(refilled) == 0 {
+	if refilled == 0 {
 		return p, nil
 	}
-	list := dblist.Format(refilled)
+	list := dblist.Format(refilled.List())
 	return nil, conflict(fmt.Sprintf("the rule for %s is removed, but some of its databases (%s) hold keys again", name,
 		list), fmt.Sprintf("An unrestricted client writes there; \"dc_admin clients\" names it. Stop or block it, and "+
 		"run \"dc_admin flush records -db %s\".", list))

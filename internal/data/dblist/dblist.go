@@ -1,4 +1,4 @@
-// Package dblist converts lists of database numbers to and from text, such as "0,4-9".
+// Package dblist has sets of databases, and converts lists of database numbers to and from text, such as "0,4-9".
 package dblist
 
 import (

@@ -17,6 +17,16 @@ func TestFormat(t *testing.T) {
 	}
 }
 
+func TestSet(t *testing.T) {
+	s := Of(63, 0, 7, 7, 64, -1)
+	if got := s.List(); !slices.Equal(got, []int{0, 7, 63}) || !s.Has(63) || s.Has(1) {
+		t.Errorf("got %v", got)
+	}
+	if got := Format((All &^ s).List()); got != "1-6,8-62" || All.Has(64) {
+		t.Errorf("the other databases are %s", got)
+	}
+}
+
 func TestParseRange(t *testing.T) {
 	for word, want := range map[string][]int{
 		"7": {7}, "4-6": {4, 5, 6}, "63-63": {63},

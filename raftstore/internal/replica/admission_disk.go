@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/data/dblimit"
+	"github.com/distcache/distcache/internal/data/dblist"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
@@ -67,16 +68,16 @@ type admission struct {
 
 	// setDatabases sets these.
 	hasHalfReserve atomic.Bool
-	refusedFirst   atomic.Uint64 // a databaseSet
+	refusedFirst   atomic.Uint64 // a dblist.Set
 }
 
 // setDatabases decides which databases may grow (invariant 4). list has those that are in use.
 func (a *admission) setDatabases(list []dblimit.Database, hasHalfReserve bool) {
 	most := dblimit.MostData(list).Bytes
-	var largest databaseSet
+	var largest dblist.Set
 	for _, d := range list {
 		if d.Bytes == most {
-			largest |= 1 << d.DB
+			largest |= dblist.Of(d.DB)
 		}
 	}
 	a.refusedFirst.Store(uint64(largest))
@@ -94,7 +95,7 @@ func (a *admission) Admit(op *entry.Op) bool {
 	}
 	reserve := a.reserve.Load()
 	need := writeAmplification * int64(len(op.Data)+len(op.Replies)+g.touched)
-	mayGrow := a.hasHalfReserve.Load() && g.addsTo&databaseSet(a.refusedFirst.Load()) == 0
+	mayGrow := a.hasHalfReserve.Load() && g.addsTo&dblist.Set(a.refusedFirst.Load()) == 0
 	switch {
 	case !g.drains() && !mayGrow:
 		return false

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/distcache/distcache/internal/data/dblist"
 	"github.com/distcache/distcache/internal/protocol/internalkey"
 	"github.com/distcache/distcache/internal/protocol/stagedcommit"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -36,13 +37,10 @@ type growth struct {
 
 	// addsTo has the databases in which the operation creates a record or a page, or enlarges a record by more than
 	// maxRewriteGrowth.
-	addsTo databaseSet
+	addsTo dblist.Set
 
 	trees map[treeID]*treeGrowth // the paged collections that the operation changes, which addTrees adds to the totals
 }
-
-// A databaseSet is a set of databases. Bit n stands for database n.
-type databaseSet uint64
 
 // measureGrowth returns how op would change the records. ok is false if op stores a TLS session, a part of a backup or
 // a piece of a large transaction.
@@ -82,7 +80,7 @@ func (g *growth) add(p *entry.Part) {
 	g.reseals = g.reseals || p.Reseal
 	overwrites := exists && p.If.If != wire.IfAbsent
 	if p.Do == wire.DoStore && (!overwrites || len(p.Value) > old.Size+maxRewriteGrowth) {
-		g.addsTo |= 1 << (p.DB % wire.Databases) // Pages count for the database of their collection.
+		g.addsTo |= dblist.Of(p.DB % wire.Databases) // Pages count for the database of their collection.
 	}
 	switch {
 	case p.Do == wire.DoTouch:
