@@ -54,6 +54,9 @@ func TestForgottenHoldLevel(t *testing.T) {
 	}
 	testutil.Bubble(t, func(t *testing.T) {
 		n := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.HoldLevel = true }).Leader()
+		if n.Status().ReadsLevel == oldestLevel {
+			t.Skip(`this build serves at only one level; run the test with "-tags next"`)
+		}
 		testutil.Eventually(t, "the status names the flag", func() bool {
 			return strings.Contains(n.Status().LevelHeld, "-hold-level")
 		})
