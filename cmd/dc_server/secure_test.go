@@ -70,8 +70,7 @@ func addAndGet(t *testing.T, at wire.Address) error {
 func TestClientsOverTLS(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "web1": tlsconf.Client,
-			"web2": tlsconf.Client,
-			"me":   tlsconf.Admin, "watch": tlsconf.Monitor})
+			"web2": tlsconf.Client, "me": tlsconf.Admin, "watch": tlsconf.Monitor})
 		p := start(t, "-memory", "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(dir, "n1"), "-tls-allow",
 			"web1,me,n1")
 		at := testutil.Address(t, "TLS:"+p.clients[0])
@@ -105,8 +104,7 @@ func TestClientsOverTLS(t *testing.T) {
 func TestAdminOverTLS(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "me": tlsconf.Admin,
-			"watch": tlsconf.Monitor,
-			"web1":  tlsconf.Client})
+			"watch": tlsconf.Monitor, "web1": tlsconf.Client})
 		p := start(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", t.TempDir(), "-admin", "TLS:127.0.0.1:0",
 			"-certs", filepath.Join(dir, "n1"))
 		at := testutil.Address(t, "TLS:"+p.admins[0])

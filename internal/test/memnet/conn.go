@@ -43,11 +43,13 @@ func (c *conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes both directions. The peer can still read what was written, but its writes fail with EPIPE.
+// Close closes both directions. The peer can still read what was written, but its writes fail with EPIPE. As over
+// TCP, the first of those writes still succeeds if c has left nothing unread, because only that write causes a reset.
 func (c *conn) Close() error {
 	var wasClosed bool
 	c.in.update(func() {
 		wasClosed = c.in.readerClosed
+		c.in.isReset = c.in.isReset || c.in.data.Len() > 0 || c.local.Network() != "tcp"
 		c.in.readerClosed, c.in.data = true, bytes.Buffer{}
 	})
 	if wasClosed {
@@ -85,6 +87,7 @@ type stream struct {
 	data                        bytes.Buffer
 	writing                     bool // a Write is in progress, and other Writes must not interleave with it
 	readerClosed, writerClosed  bool
+	isReset                     bool // once the reader has closed, whether writes fail
 	readDeadline, writeDeadline time.Time
 }
 
@@ -148,8 +151,11 @@ func (s *stream) write(p []byte) (n int, err error) {
 			return n, net.ErrClosed
 		case expired(s.writeDeadline):
 			return n, os.ErrDeadlineExceeded
-		case s.readerClosed:
+		case s.isReset:
 			return n, syscall.EPIPE
+		case s.readerClosed:
+			s.isReset = true
+			return len(p), nil
 		}
 		if fits := min(len(p)-n, BufferBytes-s.data.Len()); fits > 0 {
 			s.data.Write(p[n : n+fits])

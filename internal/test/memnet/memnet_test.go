@@ -120,6 +120,8 @@ func TestClose(t *testing.T) {
 			t.Errorf("read %d bytes after the half-close, want 1", n)
 		}
 		_, err = server.Write([]byte("a"))
+		wantErr(t, err, nil)
+		_, err = server.Write([]byte("a"))
 		wantErr(t, err, syscall.EPIPE)
 	})
 }
