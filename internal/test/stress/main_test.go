@@ -33,7 +33,8 @@ func TestReportsRateAndCommand(t *testing.T) {
 	out, err := stressFixture(t, "Passes|Sometimes")
 	want := regexp.MustCompile(`\nTestFailsSometimes/on_one_CPU in ./testdata failed in 1 of 4 runs \(25%\).
     output: (.*)
-    repeat: go test -count=1 -short '-skip=\^Example' -parallel=8 -cpu=1 -shuffle=\d+ '-run=Passes\|Sometimes' ./testdata
+    repeat: go test -count=1 -short '-skip=\^Example' -parallel=8 -cpu=1 ` +
+		`-shuffle=\d+ '-run=Passes\|Sometimes' ./testdata
 
 FAIL: 1 of 4 runs failed.
 $`)
