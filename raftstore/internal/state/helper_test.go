@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -71,11 +72,11 @@ func encode(h entry.Header, ops ...entry.Op) []byte {
 }
 
 // counter is the most recent request number generated for tests that do not choose their own.
-var counter uint64
+var counter atomic.Uint64
 
 func identity() entry.Identity {
-	counter++
-	return entry.Identity{Origin: 1, Counter: counter, Low: counter}
+	n := counter.Add(1)
+	return entry.Identity{Origin: 1, Counter: n, Low: n}
 }
 
 func addOp(id string, timeout uint64, data string) entry.Op {
