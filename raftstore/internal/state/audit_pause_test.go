@@ -11,7 +11,7 @@ import (
 
 // TestSlowBatchCausesNoLongPause checks that a scan continues soon after a batch that has waited for the disk.
 func TestSlowBatchCausesNoLongPause(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
+	testutil.SerialBubble(t, func(t *testing.T) {
 		const diskWait = time.Minute
 		r, w := io.Pipe()
 		go func() {

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,11 +71,11 @@ func encode(h entry.Header, ops ...entry.Op) []byte {
 }
 
 // counter is the most recent request number generated for tests that do not choose their own.
-var counter atomic.Uint64
+var counter uint64
 
 func identity() entry.Identity {
-	n := counter.Add(1)
-	return entry.Identity{Origin: 1, Counter: n, Low: n}
+	counter++
+	return entry.Identity{Origin: 1, Counter: counter, Low: counter}
 }
 
 func addOp(id string, timeout uint64, data string) entry.Op {

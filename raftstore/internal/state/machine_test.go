@@ -207,7 +207,7 @@ func TestFailureEndsWaitingApply(t *testing.T) {
 
 // TestFlushBytes checks that exceeding FlushBytes triggers a flush each time, without waiting for FlushInterval.
 func TestFlushBytes(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
+	testutil.SerialBubble(t, func(t *testing.T) {
 		o := manualFlush
 		o.FlushBytes = 1000
 		m := newMachine(t, o)

@@ -128,7 +128,7 @@ func slotlessDump(t *testing.T, m *Machine) string {
 
 // TestFlusherReleasesAnEmptiedIndex checks that no part of an index keeps the size that it once had.
 func TestFlusherReleasesAnEmptiedIndex(t *testing.T) {
-	testutil.Bubble(t, testFlusherReleasesAnEmptiedIndex)
+	testutil.SerialBubble(t, testFlusherReleasesAnEmptiedIndex)
 }
 
 func testFlusherReleasesAnEmptiedIndex(t *testing.T) {
