@@ -125,7 +125,7 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 		go c.Write(requests)
 		wg.Go(func() {
 			for n := range int(many) + 1 {
-				synctest.Sleep(time.Millisecond)
+				time.Sleep(time.Millisecond)
 				if untaken := s.Stats().Untaken; untaken > limit {
 					t.Errorf("%d response bytes are buffered, more than the limit", untaken)
 				}

@@ -234,7 +234,7 @@ func TestCheckReplacesAStoredRuleWithCheckPasswords(t *testing.T) {
 	stored := access.Rule{Write: access.Grant{Sessions: true, Databases: []int{1}}, CheckPasswords: true}
 	_, err := node.Access(t.Context(), admin.AccessRequest{Do: "allow", Name: "proxy1", Rule: stored})
 	testutil.OK(t, err)
-	s.proxy.await("check", 1, `run "dc_admin access allow proxy1 -sessions -serves '*'" on a node`)
+	s.proxy.await("check", 1, `repeat "dc_admin access allow 'proxy1'" with -serves`)
 	s.proxy.want("check -ready", 0, "")
 	s.wantPassword(oldPassword)
 	s.follower.want("access allow proxy1 -sessions -serves *", 0, "")
