@@ -23,7 +23,6 @@ func runFixture(t *testing.T, tests string, flags ...string) (out, skipped strin
 }
 
 func TestPassingRun(t *testing.T) {
-	testutil.Large(t)
 	out, skipped, err := runFixture(t, "Passes|Skips")
 	if err != nil || !strings.Contains(out, "[  1/1] ok") || strings.Contains(out, "noise") ||
 		!strings.Contains(out, "\nPASS: 2 tests in 1 packages passed in ") ||
