@@ -6,6 +6,7 @@ import gc
 import os
 import sys
 
+import redis
 from celery import Celery, exceptions
 from celery.result import AsyncResult
 
@@ -27,10 +28,11 @@ def job(number: int) -> int:
 
 def wait_for(result: AsyncResult) -> int:
     # After a reconnect, Celery looks for the result before it subscribes again, and misses one that arrives in between.
+    # It also raises the error of a connection that is closed while it looks.
     while True:
         try:
             return result.get(timeout=5)
-        except exceptions.TimeoutError as error:
+        except (exceptions.TimeoutError, redis.ConnectionError) as error:
             print(repr(error), file=sys.stderr)
 
 
