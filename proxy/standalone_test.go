@@ -92,6 +92,21 @@ func TestRecordsWaitForTheFirstStandaloneNode(t *testing.T) {
 		time.AfterFunc(time.Second, w.servers[0].thaw)
 		w.wantRecordsAt("a")
 	})
+	withClusters(t, "its first health check", nodes, func(w *testEnv) {
+		w.servers[0].freeze()
+		w.open(proxy.Config{})
+		w.servers[0].set(func(op wire.Op, _ []byte) action {
+			if op == codec.OpErase {
+				return reject(wire.NotOK)
+			}
+			time.Sleep(200 * time.Millisecond)
+			return serve
+		})
+		time.AfterFunc(time.Second, w.servers[0].thaw)
+		if err := w.Erase(w.t.Context(), []byte("login"), wire.Condition{}); err != wire.NotOK {
+			w.t.Errorf("got %v, want the first node's response", err)
+		}
+	})
 }
 
 func TestRecordsAreNotRetriedAtAnotherStandaloneNode(t *testing.T) {

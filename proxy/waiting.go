@@ -14,7 +14,8 @@ import (
 //  2. The request is for a record, and a durable node has just closed its connection, so it may be restarting. Web
 //     frameworks can turn one failed read into a logout. A TLS session does not wait, because a full handshake is
 //     faster. An in-memory server would return without its data, and a hung server has had its time already.
-//  3. The active server is barred from records (see records.go), and the proxy has not tried every server yet.
+//  3. The active server is barred from records (see records.go), and the proxy has not tried every server yet. The
+//     first attempt includes the first health check, before which a server cannot become active.
 //
 // The wait ends at the request's deadline, or when the proxy starts to fail fast, as the wait for an election does. At
 // most Config.MaxInFlight requests wait.
@@ -45,10 +46,19 @@ func (p *Proxy) needsPromptReconnect() bool {
 	return p.awaitsRestart() && !slices.ContainsFunc(p.upstreams, servesRecords)
 }
 
+// awaitsFirstCheck reports whether a server that may get records has just connected, and has never been healthy. The
+// caller must hold p.mu.
+func (p *Proxy) awaitsFirstCheck(now time.Time) bool {
+	return slices.ContainsFunc(p.upstreams, func(u *upstream) bool {
+		isNew := u.link != nil && u.healthyAt.IsZero() && now.Sub(u.clusterSince) < p.timing.probeTimeout
+		return isNew && !u.barred.Load()
+	})
+}
+
 // waitRule returns a function that reports whether a request may wait at present. The caller must hold p.mu.
 func (p *Proxy) waitRule() func(*call) bool {
 	now, awaitsReport, awaitsRestart := time.Now(), p.awaitsReport(), p.awaitsRestart()
-	awaitsFirstNode := p.current.Load() != nil && p.untried > 0
+	awaitsFirstNode := p.current.Load() != nil && (p.untried > 0 || p.awaitsFirstCheck(now))
 	return func(c *call) bool {
 		return now.Before(c.deadline) && (awaitsReport || (awaitsRestart || awaitsFirstNode) && c.isForRecord())
 	}
