@@ -61,12 +61,16 @@ func Rewrite(path string) error {
 // Free returns how many bytes the next Open will reclaim by compaction. It returns 0 unless more than half of the file
 // is free.
 func (l *Log) Free() int64 {
+	free := int64(l.Stats().FreeAlloc)
+	if free < minFree {
+		return 0
+	}
 	// Measure only up to the last page. Preallocated space does not count, because it would be allocated again.
 	size, err := boltfile.End(l.path)
 	if err != nil {
 		return 0
 	}
-	return reclaimable(size, size-int64(l.Stats().FreeAlloc))
+	return reclaimable(size, size-free)
 }
 
 // compact rewrites the log at path. If the copy cannot be made, compact logs a warning, keeps the original and returns
