@@ -6,11 +6,11 @@ import (
 )
 
 func TestInBubble(t *testing.T) {
-	if inBubble() {
+	if InBubble() {
 		t.Error("the real clock is taken for a bubble's")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		if !inBubble() {
+		if !InBubble() {
 			t.Error("a bubble's clock is taken for the real one")
 		}
 	})

@@ -7,6 +7,7 @@ var smokeTests = map[string][]string{
 	"cmd/dc_server":              {"TestDaemonOfAnotherUser", "TestDurableServer", "TestExitsWithInheritedConnection"},
 	"cmd/internal/config":        {"TestHangup"},
 	"cmd/internal/daemon":        {"TestDetachedDaemon", "TestDropPrivileges", "TestSystemdNotifications"},
+	"cmd/internal/test/delaynet": {"TestRelay"},
 	"internal/base/rawconn":      {"TestConn", "TestOwnedBy", "TestPeerClosed", "TestSocketOptions"},
 	"internal/test/syscallfault": {"TestCallsAreListed", "TestFaultsAndPowerCuts"},
 	"wire":                       {"TestRealSockets"},

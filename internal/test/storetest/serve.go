@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/test/procs"
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -25,7 +26,7 @@ func NewMemory(t *testing.T) *store.Memory {
 // In a [testutil.Bubble], requests take a millisecond to arrive, so the clock advances while clients send continuously.
 func Serve(t *testing.T, backend store.Store, at string) (address wire.Address, stop func()) {
 	t.Helper()
-	if at == "" && inBubble(t) {
+	if at == "" && realclock.InBubble() {
 		at = "127.0.0.1:0"
 	} else if at == "" {
 		free, err := procs.FreeAddresses(1) // the port stays reserved while the server is stopped
@@ -35,7 +36,7 @@ func Serve(t *testing.T, backend store.Store, at string) (address wire.Address, 
 	s, err := server.New(server.Config{Store: backend})
 	testutil.OK(t, err)
 	l := testutil.Listen(t, "tcp", at)
-	if inBubble(t) {
+	if realclock.InBubble() {
 		l = delayedListener{l}
 	}
 	testutil.Serve(t, l, s)

@@ -8,13 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // TestRelay checks that a relay delays both directions, keeps the bytes in order, and delivers the last bytes of a
 // closed connection. It checks only a lower bound of the time, which a slow machine cannot break.
 func TestRelay(t *testing.T) {
-	testutil.Large(t)
+	realclock.Check(t)
 	n := New(100 * time.Millisecond)
 	defer n.Close()
 	listen, public, err := n.Addresses(1)
