@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // This file checks that the messages that the guides quote exist in the source.
@@ -57,6 +59,7 @@ var (
 )
 
 func TestQuotedMessagesExist(t *testing.T) {
+	testutil.Large(t)
 	var source templates
 	for _, file := range filesWithSuffix(t, ".go") {
 		if !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "internal/test/") {

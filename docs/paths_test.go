@@ -73,6 +73,10 @@ func TestCitedTestsExist(t *testing.T) {
 
 // TestLinksResolve checks the relative links in all Markdown files, including their anchors.
 func TestLinksResolve(t *testing.T) {
+	anchorsOf := map[string][]string{}
+	for _, page := range filesWithSuffix(t, ".md") {
+		anchorsOf[page] = anchors(read(t, page))
+	}
 	for _, page := range filesWithSuffix(t, ".md") {
 		prose := codeSpan.ReplaceAllString(fencedBlock.ReplaceAllString(read(t, page), ""), "")
 		for _, match := range link.FindAllStringSubmatch(prose, -1) {
@@ -86,7 +90,7 @@ func TestLinksResolve(t *testing.T) {
 			}
 			if _, err := fs.Stat(repository, target); err != nil {
 				t.Errorf("%s links to %s, which does not exist", page, match[1])
-			} else if anchor != "" && path.Ext(target) == ".md" && !slices.Contains(anchors(read(t, target)), anchor) {
+			} else if anchor != "" && path.Ext(target) == ".md" && !slices.Contains(anchorsOf[target], anchor) {
 				t.Errorf("%s links to %s, but %s has no such heading", page, match[1], target)
 			}
 		}

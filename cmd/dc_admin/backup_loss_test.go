@@ -252,6 +252,7 @@ func dirUsage(t *testing.T, dir string) (files int, bytes int64) {
 // TestMonthOfBackupsIsQuiet backs up a site that is busy on weekdays and nearly idle on weekends. Its logins expire or
 // end, its cache is cleared every third day, and its queue is empty at night, except for a backlog once a week.
 func TestMonthOfBackupsIsQuiet(t *testing.T) {
+	testutil.Large(t)
 	inBackupBubble(t, func(t *testing.T) {
 		const logins, cache, queue, week = 1, 2, 3, 7
 		t.Chdir(t.TempDir())

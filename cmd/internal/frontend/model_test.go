@@ -194,6 +194,7 @@ func compareWithModel(t *testing.T, s store.Records, db uint8, sequences int, wa
 // TestProtocolsMatchModel checks that a request has the same effect in every protocol, and that clients of each
 // protocol see the writes made through the others.
 func TestProtocolsMatchModel(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, db := range []uint8{0, 5} {
 		t.Run(fmt.Sprint("database ", db), func(t *testing.T) { protocolsMatchModel(t, db) })
 	}

@@ -47,6 +47,7 @@ func flushWithFullDisk(t *testing.T, m *Machine, nth int) {
 // TestBackupDuringFailedCommit checks that a failed commit aborts a backup if, and only if, it has freed the pages that
 // the backup reads.
 func TestBackupDuringFailedCommit(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for nth, wantsAbort := range map[int]bool{1: false, 2: true} {
 		m := newMachine(t, manualFlush)
 		addMany(t, m, "old", 1000, 1000)

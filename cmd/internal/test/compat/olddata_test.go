@@ -25,6 +25,7 @@ var oldLevels = map[string]int{"0.1.0": 9, "0.13.0": 14}
 // that it names the missing member. All nodes have new addresses, so the late member must announce its own to a leader
 // that does not serve.
 func TestOldDataWaitForAllMembers(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	for release, level := range oldLevels {
 		testutil.RunBubble(t, release, func(t *testing.T) {

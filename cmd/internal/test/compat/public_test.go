@@ -16,6 +16,7 @@ import (
 // TestExportedNames compares the exported names of the public packages with the golden file testdata/exported, so that
 // a reviewer sees each name that a change adds or removes. Run "make api" to update the file.
 func TestExportedNames(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	var now []string
 	for _, p := range publicPackages(t) {
@@ -91,6 +92,7 @@ func fields(t types.Type) (list []types.Object) {
 // TestNoInternalTypes checks that the public API shows no internal type: not as an alias, an embedded type, a field, or
 // in a signature. "go doc" cannot describe such a type, and any change of it would change the API.
 func TestNoInternalTypes(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	for _, p := range publicPackages(t) {
 		for name, o := range exportedNames(p) {

@@ -73,6 +73,7 @@ func (p protocol) randomCommands(random *rand.Rand) (commands []string) {
 // sent one at a time. A pipeline without a refusal may have been admitted for its net effect. It must then have the
 // replies and the effects that it has in a store without limits.
 func TestPipelinesInAFullStore(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for limitName, kind := range limitKinds {
 		for protocolName, p := range protocols {
 			for routeName, route := range routes {
