@@ -15,6 +15,9 @@ import (
 // pool.
 const overtakingShare = 64
 
+// allowanceShare limits the allowances beside a pool to 1/allowanceShare of its size.
+const allowanceShare = 8
+
 // claimDelay is how long a request waits for free memory before it takes memory from another client; see Pool.claim.
 const claimDelay = 250 * time.Millisecond
 
@@ -25,10 +28,13 @@ type Pool struct {
 }
 
 type sharedPool struct {
-	maxLimit    int
-	available   func() int   // available returns the pool's share of what a Neighbor leaves. It may be nil.
-	kept        atomic.Int64 // the bytes that have been taken with Keep
-	leasesClaim bool         // whether Lease.Grow is like TryTake, because the leases on this pool never wait
+	maxLimit   int
+	available  func() int   // available returns the pool's share of what a Neighbor leaves. It may be nil.
+	kept       atomic.Int64 // the bytes that have been taken with Keep
+	allowances atomic.Int64 // the number of leases that have their Allowance
+	// isForQueues is true if the leases on this pool hold what a connection has queued. They never wait, so Lease.Grow
+	// is like TryTake. They always have their Allowance, because the connection accounts for it.
+	isForQueues bool
 	taken       fair.Quota
 
 	mu      sync.Mutex

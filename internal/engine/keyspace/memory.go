@@ -38,11 +38,14 @@ type charge struct {
 type memoryAccount struct {
 	read     int // the values and pages read from the store
 	written  int // the uncommitted values, including older values kept for rollback
+	largest  int // the largest value or page that has been read
 	overhead int // an estimate for the entries and the undo log, excluding values
 
 	payer   *budget.Lease // the lease of the running transaction, to which new allocations are charged
 	charges []charge
 	charged int // the sum of charges
+	// hasAllowance is true once a payer has taken its allowance, which then covers as much of the batch's memory too.
+	hasAllowance bool
 
 	// dropped is the out-of-memory error, if any, that made the batch discard a value that it had just read.
 	dropped error
@@ -54,6 +57,7 @@ type memoryAccount struct {
 func (m *memoryAccount) mayRead(size int) bool {
 	fits := m.read+size <= maxReadBytes
 	m.exhausted = m.exhausted || !fits
+	m.largest = max(m.largest, size)
 	return fits
 }
 
@@ -61,12 +65,19 @@ func (m *memoryAccount) mayRead(size int) bool {
 // does not count. It fails with [budget.ErrBusy] or ErrMemoryLimit.
 func (m *memoryAccount) reserve(extra int) error {
 	need := m.read + m.overhead + m.written + commitCopies*min(m.written, wire.MaxChange) + extra
-	// The first budget.Allowance bytes are free. Otherwise one small transaction would be charged for the memory of the
-	// other transactions in its batch.
-	size := need - budget.Allowance - m.charged
+	if need <= budget.Small {
+		return nil
+	}
+	// The allowance keeps one small transaction from being charged for the other transactions in its batch.
+	size := need - m.charged
+	m.hasAllowance = m.hasAllowance || m.payer.TakeAllowance()
+	if m.hasAllowance {
+		size -= budget.Allowance
+	}
 	if size <= 0 {
 		return nil
 	}
+	m.payer.Handles(max(m.largest, min(m.written, wire.MaxChange)), max(m.read, m.written))
 	switch err := m.payer.Grow(size); err {
 	case nil:
 	case budget.ErrTooLarge:

@@ -1,0 +1,45 @@
+package keyspace
+
+import (
+	"testing"
+
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/wire"
+)
+
+// TestBatchesShareTheAllowances checks that only a limited number of batches get memory beside an exhausted pool.
+func TestBatchesShareTheAllowances(t *testing.T) {
+	pool := budget.NewPool(1 << 20)
+	testutil.OK(t, pool.Take(t.Context(), pool.Limit()))
+	read := func(size int) error {
+		m := memoryAccount{payer: new(pool.Lease()), read: size}
+		return m.reserve(0)
+	}
+	for range 2 {
+		testutil.OK(t, read(2*budget.Allowance))
+	}
+	if err := read(budget.Allowance / 2); err != budget.ErrBusy {
+		t.Errorf("a third batch got %v", err)
+	}
+	testutil.OK(t, read(budget.Small))
+}
+
+type fullStore struct{}
+
+func (fullStore) CommandMemory() int { return budget.MinSize }
+
+func TestShrunkenBudgetAdmitsFewValues(t *testing.T) {
+	for values, want := range map[int]error{1: nil, 2: nil, 3: ErrMemoryLimit} {
+		b := budget.New(10 * budget.MinSize)
+		b.YieldTo(fullStore{})
+		m := memoryAccount{payer: new(b.Work.Lease())}
+		for range values {
+			m.mayRead(wire.MaxChange)
+			m.read += wire.MaxChange
+		}
+		if err := m.reserve(b.Work.Limit()); err != want {
+			t.Errorf("with %d values: got %v, want %v", values, err, want)
+		}
+	}
+}
