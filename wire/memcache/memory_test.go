@@ -38,8 +38,8 @@ func TestRefusalWithoutMemory(t *testing.T) {
 				testutil.OK(t, err)
 				c.Send(line + "\r\n" + value + "\r\nmn\r\n")
 				c.Want("SERVER_ERROR out of memory storing object\r\nMN\r\n")
-				if m.Len() != 0 {
-					t.Errorf("%s: the refused set has left the old value", line)
+				if m.Len() != 1 {
+					t.Errorf("%s: the set has deleted the old value", line)
 				}
 			}
 			c = fronttest.Dial(t, l.Addr().String())
@@ -51,8 +51,8 @@ func TestRefusalWithoutMemory(t *testing.T) {
 			c.Want("\x81\x0a")
 			pool.Give(pool.Limit())
 		}
-		if m.Len() != 0 {
-			t.Errorf("got %d stored records, want 0", m.Len())
+		if m.Len() != 1 {
+			t.Errorf("got %d stored records, want 1", m.Len())
 		}
 	})
 }

@@ -20,9 +20,12 @@ func (o *op) MayAdd() bool {
 // Refused implements [keyspace.Command].
 func (o *op) Refused() bool { return o.outcome.err == store.ErrFull }
 
-// NeedsCleanup reports whether the command is a set that has been refused, and has yet to delete the old value. It
-// implements [keyspace.Cleaner].
-func (o *op) NeedsCleanup() bool { return o.Refused() && o.isPlainSet() && o.refusal == nil }
+// NeedsCleanup reports whether the command is a set that has been refused, and has yet to delete the old value. A set
+// that has only waited too long for memory deletes nothing, like any other that times out. NeedsCleanup implements
+// [keyspace.Cleaner].
+func (o *op) NeedsCleanup() bool {
+	return o.Refused() && !o.wasStarved && o.isPlainSet() && o.refusal == nil
+}
 
 // CleanUp deletes the old value of a refused set. It implements [keyspace.Cleaner].
 func (o *op) CleanUp(ctx context.Context) {

@@ -41,6 +41,15 @@ func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 	return size, true
 }
 
+// holdQueued tells the connection how much memory the open transaction and the long delete take, including more bytes
+// that they are about to take. It may wait for those bytes, and reports whether they are available.
+func (cc *clientConn) holdQueued(more int) bool {
+	if cc.longDelete != nil {
+		more += cc.longDelete.memory.Used()
+	}
+	return cc.conn.Hold(cc.txMemory.Used() + more)
+}
+
 // runCost returns how many bytes of memory to reserve before calling the handler c.run. The estimate includes copies of
 // the arguments, because the handler's reply may repeat them.
 func (c *tableRow) runCost(s *Server, args [][]byte) int {

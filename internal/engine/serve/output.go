@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/fair"
 )
 
@@ -20,7 +21,7 @@ const (
 	maxConnBuffer = 1 << 20
 	// smallResponse is the size in bytes up to which a response needs no output buffer reservation, unless the server's
 	// output buffers are nearly full.
-	smallResponse = 4 << 10
+	smallResponse = budget.Small
 	// maxStatusResponse is the size in bytes up to which a response counts as a status, such as "END" or an error. It
 	// is about the size of a Call, so a buffered status takes no more memory than its request did while in flight.
 	maxStatusResponse = 256
@@ -144,8 +145,8 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 // space already reserved for the response. The parameter prepaid is the memory already taken for it from the memory
 // budget. Both are in bytes. encode reports whether a has called HangUpInstead. The caller holds c.mu.
 //
-// If the server is over its output buffer limit and this connection buffers more than its share, encode closes the
-// connection. There are three exceptions:
+// If the server is over its output buffer limit and this connection buffers more than its share and more than
+// turnBytes, encode closes the connection. There are three exceptions:
 //   - Space was reserved for the response.
 //   - The memory budget can keep covering the response.
 //   - The response is only a status. A status often follows large responses at once, before even a fast client can have
@@ -162,10 +163,10 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) (isLast bool
 	limit := c.s.cfg.MaxUntaken
 	all := c.s.counters.untaken.Add(int64(n - reserved))
 	needsRoom := reserved == 0 && n > maxStatusResponse
-	if needsRoom && all > int64(limit) && c.out.size > c.fairShare(limit) {
+	if needsRoom && all > int64(limit) && c.out.size > max(turnBytes, c.fairShare(limit)) {
 		if paid := min(prepaid, n); c.keepPaid(paid) {
 			prepaid -= paid
-		} else if c.out.paid == 0 || c.out.size-c.out.paid > c.fairShare(limit) {
+		} else if c.out.paid == 0 || c.out.size-c.out.paid > max(turnBytes, c.fairShare(limit)) {
 			c.s.counters.stalled.Add(1)
 			c.logClosed(errOutputBufferLimit, "bytes", c.out.size)
 			c.fail(errOutputBufferLimit)
@@ -211,7 +212,7 @@ func (c *Conn) flush() error {
 func (c *Conn) flushLocked() {
 	c.startPending()
 	switch {
-	case !c.s.cfg.Ordered && (!c.multiplexed || c.out.size < flushSize):
+	case !c.s.cfg.Ordered && (!c.multiplexed.Load() || c.out.size < flushSize):
 		c.writer.Flush()
 	case c.writer.Busy(): // Another goroutine writes, possibly pushes, and will include the responses.
 		c.shared = true
@@ -281,6 +282,10 @@ func (c outputSource) Wrote(n int, err error) {
 	c.s.counters.bytesOut.Add(uint64(n))
 	c.releaseOutput(c.out.writing)
 	c.out.writing, c.out.blockedSince = nil, time.Time{}
+	if c.turn != nil {
+		c.turn.isWriting = false
+		c.endTurnIfUnused() // A postponed response needs a new turn.
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.broken == nil {
 		c.s.counters.stalled.Add(1)
 		c.logClosed(errSlow, "after", c.s.cfg.WriteTimeout)
