@@ -122,6 +122,15 @@ func (g cgroup) oomKills() (int, error) {
 	return 0, fmt.Errorf("%s has no field oom_kill", file)
 }
 
+// wantNoKills fails the test if the kernel has ever killed the named process of g.
+func (g cgroup) wantNoKills(t *testing.T, name string) {
+	kills, err := g.oomKills()
+	testutil.OK(t, err)
+	if kills > 0 {
+		t.Errorf("the kernel killed %s for lack of memory", name)
+	}
+}
+
 // lists reports whether the named file of g contains word.
 func (g cgroup) lists(file, word string) bool {
 	text, err := os.ReadFile(filepath.Join(g.dir, file))

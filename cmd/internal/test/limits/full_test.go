@@ -1,7 +1,9 @@
 package limits
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
+	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/workload"
 	"github.com/distcache/distcache/raftstore"
@@ -28,15 +31,33 @@ var fullFlags = []string{"-heartbeat", "2s", "-timeout", "60s"}
 // A fullRun is a cluster whose memory a test fills.
 type fullRun struct {
 	*sizedCluster
-	proxyAddress string // proxyAddress is the Redis listener of a proxy without a memory limit.
+	fullSetup
+	proxyAddress string // proxyAddress is the Redis listener of a proxy.
+
+	// These fields are set only with TLS.
+	certs        string   // certs is the directory of the CA.
+	tlsAddresses []string // tlsAddresses has the Redis listener with TLS of each member.
+	clientTLS    *tls.Config
 }
 
-// runFull starts a cluster of the given size and a proxy, and performs the steps that plan returns.
-func runFull(t *testing.T, size int, plan func(*fullRun) []step) {
+// A fullSetup describes the processes of a fullRun.
+type fullSetup struct {
+	nodes       int
+	memory      int  // memory replaces memoryLimit, unless it is 0.
+	limitsProxy bool // limitsProxy gives the proxy the memory limit of a node, instead of none.
+	hasTLS      bool
+}
+
+// runFull starts a cluster and a proxy, and performs the steps that plan returns.
+func runFull(t *testing.T, setup fullSetup, plan func(*fullRun) []step) {
 	ctx, abort := limitsContext(t)
-	r := &fullRun{sizedCluster: newSizedCluster(t, abort)}
-	for i := range size {
+	r := &fullRun{sizedCluster: newSizedCluster(t, abort), fullSetup: setup}
+	r.maxBytes = cmp.Or(setup.memory, memoryLimit)
+	for i := range setup.nodes {
 		r.members = append(r.members, r.newNode(fmt.Sprint("n", i+1)))
+	}
+	if setup.hasTLS {
+		r.perform(ctx, step{"create certificates", r.useTLS})
 	}
 	r.perform(ctx, step{"start the cluster", r.startAll})
 	for _, s := range plan(r) {
@@ -45,8 +66,17 @@ func runFull(t *testing.T, size int, plan func(*fullRun) []step) {
 }
 
 func (r *fullRun) startAll(ctx context.Context) error {
-	for _, n := range r.members {
-		n.Flags(append([]string{"-cluster", r.servers().Members(), "-redis", n.redis}, fullFlags...)...)
+	addresses, err := procs.FreeAddresses(1 + r.nodes)
+	if err != nil {
+		return err
+	}
+	r.proxyAddress, r.tlsAddresses = addresses[0], addresses[1:]
+	for i, n := range r.members {
+		flags := append([]string{"-cluster", r.servers().Members(), "-redis", n.redis}, fullFlags...)
+		if r.hasTLS {
+			flags = append(flags, "-certs", filepath.Join(r.certs, n.Name), "-redis", "TLS:"+r.tlsAddresses[i])
+		}
+		n.Flags(flags...)
 		if err := r.start(n); err != nil {
 			return err
 		}
@@ -54,13 +84,13 @@ func (r *fullRun) startAll(ctx context.Context) error {
 	if err := r.awaitServing(ctx); err != nil {
 		return err
 	}
-	addresses, err := procs.FreeAddresses(1)
-	if err != nil {
-		return err
-	}
-	r.proxyAddress = addresses[0]
 	proxy := r.servers().Proxy("proxy", r.bin, "-listen", "UNIX:"+filepath.Join(r.dir, "proxy.sock"),
 		"-redis", r.proxyAddress, "-timeout", "60s")
+	if r.limitsProxy {
+		group := r.parent.limitedChild(r.t, proxy.Name, r.maxBytes)
+		proxy.Command, proxy.Env = group.command(proxy.Command...), ownMemorySettings
+		r.t.Cleanup(func() { group.wantNoKills(r.t, proxy.Name) })
+	}
 	proxy.KillOnCleanup(r.t)
 	if err := proxy.Start(); err != nil {
 		return err
@@ -73,7 +103,7 @@ func (r *fullRun) startAll(ctx context.Context) error {
 // TestFullNodeReplacesACache checks that the keys that a cache has lost leave their memory to another database.
 func TestFullNodeReplacesACache(t *testing.T) {
 	const cachedPages = 800_000
-	runFull(t, 1, func(r *fullRun) []step {
+	runFull(t, fullSetup{nodes: 1}, func(r *fullRun) []step {
 		return []step{
 			{"fill a limited cache", func(ctx context.Context) error {
 				err := r.administer(ctx, r.members[0], "limit", "1", "-max-keys", strconv.Itoa(cachedPages))
@@ -90,7 +120,7 @@ func TestFullNodeReplacesACache(t *testing.T) {
 // TestFullCluster checks that no large write, snapshot or restore kills a node whose memory is full. Long keys take
 // nearly all the memory that they are counted with, so they leave the least.
 func TestFullCluster(t *testing.T) {
-	runFull(t, 3, func(r *fullRun) []step {
+	runFull(t, fullSetup{nodes: 3}, func(r *fullRun) []step {
 		return []step{
 			{"back up as much as can be restored beside a full store", r.backUp},
 			{"fill the memory", func(ctx context.Context) error { return r.fill(ctx, longKey, 35_000) }},
@@ -100,6 +130,62 @@ func TestFullCluster(t *testing.T) {
 			{"let a follower return by snapshot", r.returnBySnapshot},
 			{"restore the backup", r.restore},
 		}
+	})
+}
+
+// TestFullClusterHandsOutJobs checks that every member moves and hands out the largest job, and survives large writes,
+// with keys of the length that Go's allocator would round up the most.
+func TestFullClusterHandsOutJobs(t *testing.T) {
+	const take = "local job = redis.call('lpop', KEYS[1]) redis.call('zadd', KEYS[2], 1, job) return {job, job}"
+	key, job := func(n int) string { return fmt.Sprintf("%03500d", n) }, strings.Repeat("j", 4_090_000)
+	inQueue := func(ctx context.Context, address string, commands ...[]string) error {
+		return sendAll(ctx, address, append([][]string{{"SELECT", "1"}}, commands...)...)
+	}
+	runFull(t, fullSetup{nodes: 3}, func(r *fullRun) []step {
+		steps := []step{{"fill the memory", func(ctx context.Context) error { return r.fill(ctx, key, 40_000) }}}
+		for _, n := range r.members {
+			steps = append(steps, step{"take a job at " + n.Name, func(ctx context.Context) error {
+				return inQueue(ctx, n.redis, []string{"RPUSH", "delayed", job}, []string{"RENAME", "delayed", "due"},
+					[]string{"BLMOVE", "due", "jobs", "LEFT", "RIGHT", "1"},
+					[]string{"EVAL", take, "2", "jobs", "reserved"}, []string{"DEL", "reserved"})
+			}})
+		}
+		return append(steps, step{"write the largest values", func(ctx context.Context) error {
+			return r.overload(ctx, 8, func(client int) [][]string { return [][]string{{"SET", key(client), job}} })
+		}})
+	})
+}
+
+// TestFullClusterServesACrowd checks that 1,000 clients kill neither a full leader, nor a follower, nor a proxy.
+func TestFullClusterServesACrowd(t *testing.T) {
+	runFull(t, fullSetup{nodes: 3, limitsProxy: true}, func(r *fullRun) []step {
+		steps := []step{{"fill the memory", r.fillForCrowd}}
+		for _, n := range r.members {
+			steps = append(steps, crowd{size: 1000, address: n.redis}.steps(n.Name)...)
+		}
+		return append(steps, crowd{size: 1000, address: r.proxyAddress}.steps("proxy")...)
+	})
+}
+
+// TestFullClusterServesACrowdWithTLS is like TestFullClusterServesACrowd. Connections with TLS take more memory, so the
+// crowd is smaller.
+func TestFullClusterServesACrowdWithTLS(t *testing.T) {
+	runFull(t, fullSetup{nodes: 3, hasTLS: true}, func(r *fullRun) []step {
+		steps := []step{{"fill the memory", r.fillForCrowd}}
+		for i, n := range r.members {
+			steps = append(steps, crowd{500, r.tlsAddresses[i], r.clientTLS}.steps(n.Name)...)
+		}
+		return steps
+	})
+}
+
+// TestLargeCrowd checks that 10,000 clients kill no node or proxy that has the memory for their connections.
+func TestLargeCrowd(t *testing.T) {
+	clients := min(10_000, serve.MaxConns(2)-1) // The processes have the test's open-file limit, and two protocols.
+	t.Logf("%d clients", clients)
+	runFull(t, fullSetup{nodes: 1, memory: 2 * memoryLimit, limitsProxy: true}, func(r *fullRun) []step {
+		return slices.Concat(crowd{size: clients, address: r.members[0].redis}.steps("n1"),
+			crowd{size: clients, address: r.proxyAddress}.steps("proxy"))
 	})
 }
 
@@ -116,15 +202,7 @@ func sendAll(ctx context.Context, address string, commands ...[]string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := conn.Send(commands...); err != nil {
-		return err
-	}
-	for range commands {
-		if _, err := conn.Receive(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return roundTrip(conn, commands)
 }
 
 // isRefusal reports whether err is an error reply with one of the given codes.

@@ -26,11 +26,14 @@ import (
 // With 48 MiB of caches and 83 MiB of garbage, a node needs 198 MiB. The timeouts suit a busy machine.
 var sizedFlags = []string{"-sessions", "200000", "-heartbeat", "2s", "-timeout", "20s"}
 
+// ownMemorySettings is an environment in which a process derives its memory settings from its cgroup.
+var ownMemorySettings = []string{"GOGC=", "GOMEMLIMIT="}
+
 // sealEpoch is long, so that most new TTLs stay in the epoch of the old TTL. Only then is a renewal a touch: a small
 // entry of the Raft log, for which every node moves the value within its state file.
 const sealEpoch = "24h"
 
-// A sizedNode is a dc_server in a cgroup of its own, which limits it to memoryLimit.
+// A sizedNode is a dc_server in a cgroup of its own, which limits its memory.
 type sizedNode struct {
 	*daemons.Server
 	group   cgroup
@@ -47,6 +50,7 @@ type sizedCluster struct {
 	parent   cgroup
 	keyFile  string // keyFile is the operator's copy of the key file.
 	members  []*sizedNode
+	maxBytes int // maxBytes is the memory limit of new nodes.
 	// abort ends the test's context. It is called when a node exits unexpectedly.
 	abort context.CancelCauseFunc
 
@@ -67,7 +71,7 @@ func limitsContext(t *testing.T) (ctx context.Context, abort context.CancelCause
 
 // newSizedCluster prepares a cluster without members. It skips the test if memory limits are impossible.
 func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster {
-	c := &sizedCluster{t: t, parent: parentCgroup(t), dir: testutil.ShortDir(t), abort: abort}
+	c := &sizedCluster{t: t, parent: parentCgroup(t), dir: testutil.ShortDir(t), maxBytes: memoryLimit, abort: abort}
 	const tmpfsMagic = 0x01021994 // Package unix defines this constant only for Linux.
 	var fs unix.Statfs_t
 	testutil.OK(t, unix.Statfs(c.dir, &fs))
@@ -86,10 +90,10 @@ func newSizedCluster(t *testing.T, abort context.CancelCauseFunc) *sizedCluster 
 // killed the node.
 func (c *sizedCluster) newNode(name string) *sizedNode {
 	t := c.t
-	group := c.parent.limitedChild(t, name, memoryLimit)
+	group := c.parent.limitedChild(t, name, c.maxBytes)
 	server, err := daemons.NewServer(daemons.Config{
 		Program: group.command(filepath.Join(c.bin, "dc_server")),
-		Env:     []string{"GOGC=", "GOMEMLIMIT="}, // The node must derive both from its cgroup.
+		Env:     ownMemorySettings,
 		Dir:     c.dir,
 	}, name)
 	testutil.OK(t, err)
@@ -101,11 +105,7 @@ func (c *sizedCluster) newNode(name string) *sizedNode {
 	n.KillOnCleanup(t)
 	t.Cleanup(func() {
 		n.unwatch()
-		kills, err := group.oomKills()
-		testutil.OK(t, err)
-		if kills > 0 {
-			t.Errorf("the kernel killed %s for lack of memory", name)
-		}
+		group.wantNoKills(t, name)
 	})
 	return n
 }
