@@ -2,7 +2,6 @@ package memcache_test
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -63,8 +62,7 @@ func TestLargeSetSkipsTheLine(t *testing.T) {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			address := startStarving(t, budget.New(budget.MinSize))
 			for range 20 {
-				_, err := io.WriteString(testutil.Dial(t, "tcp", address), "set b 0 0 30000\r\n"+strings.Repeat("x", 20_000))
-				testutil.OK(t, err)
+				fronttest.Dial(t, address).Send("set b 0 0 30000\r\n" + strings.Repeat("x", 20_000))
 			}
 			synctest.Wait()
 			c, began := fronttest.Dial(t, address), time.Now()

@@ -38,22 +38,26 @@ type crowd struct {
 	tls     *tls.Config // tls is nil for plain TCP.
 }
 
-// steps returns what the crowd does at the process with the given name.
-func (c crowd) steps(name string) []step {
+// writeSteps returns the crowd's writes at the process with the given name.
+func (c crowd) writeSteps(name string) []step {
 	set := func(n, size int) []string { return []string{"SET", crowdKey(n), strings.Repeat("v", size)} }
 	each := func(what string, rounds ...func(n int) [][]string) step {
 		return step{name + ": " + what, func(ctx context.Context) error { return c.send(ctx, rounds) }}
 	}
 	return []step{
-		each("write 100 kB", func(n int) [][]string { return [][]string{set(n, 100_000)} }),
-		each("write 60 kB", func(n int) [][]string { return [][]string{set(n, 60_000)} }),
-		{name + ": leave replies unread", c.leaveUnread},
+		{name + ": fall silent", c.fallSilent},
 		each("queue 60 kB in transactions",
 			func(n int) [][]string { return [][]string{{"MULTI"}, set(n, 20_000), set(n, 20_000)} },
 			func(n int) [][]string { return [][]string{set(n, 20_000), {"EXEC"}} }),
 		each("append to 20 kB", func(n int) [][]string { return [][]string{{"APPEND", crowdKey(n), "v"}} }),
-		{name + ": fall silent", c.fallSilent},
+		each("write 100 kB", func(n int) [][]string { return [][]string{set(n, 100_000)} }),
+		each("write 60 kB", func(n int) [][]string { return [][]string{set(n, 60_000)} }),
 	}
+}
+
+// steps is like writeSteps, but the crowd then reads its pages too.
+func (c crowd) steps(name string) []step {
+	return append(c.writeSteps(name), step{name + ": leave replies unread", c.leaveUnread})
 }
 
 // dial opens a connection, which closes when ctx is done.

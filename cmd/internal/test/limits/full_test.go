@@ -156,9 +156,20 @@ func TestFullClusterHandsOutJobs(t *testing.T) {
 	})
 }
 
+// TestFullNodeServesACrowd checks that the writes of 1,000 clients do not kill a node that has less than crowdMemory.
+func TestFullNodeServesACrowd(t *testing.T) {
+	runFull(t, fullSetup{nodes: 1}, func(r *fullRun) []step {
+		c := crowd{size: 1000, address: r.members[0].redis}
+		return append([]step{{"fill the memory", r.fillForCrowd}}, c.writeSteps("n1")...)
+	})
+}
+
+// crowdMemory is the least memory that docs/capacity.md recommends for a cluster with many connections.
+const crowdMemory = 512 << 20
+
 // TestFullClusterServesACrowd checks that 1,000 clients kill neither a full leader, nor a follower, nor a proxy.
 func TestFullClusterServesACrowd(t *testing.T) {
-	runFull(t, fullSetup{nodes: 3, limitsProxy: true}, func(r *fullRun) []step {
+	runFull(t, fullSetup{nodes: 3, memory: crowdMemory, limitsProxy: true}, func(r *fullRun) []step {
 		steps := []step{{"fill the memory", r.fillForCrowd}}
 		for _, n := range r.members {
 			steps = append(steps, crowd{size: 1000, address: n.redis}.steps(n.Name)...)
@@ -167,13 +178,12 @@ func TestFullClusterServesACrowd(t *testing.T) {
 	})
 }
 
-// TestFullClusterServesACrowdWithTLS is like TestFullClusterServesACrowd. Connections with TLS take more memory, so the
-// crowd is smaller.
+// TestFullClusterServesACrowdWithTLS is like TestFullClusterServesACrowd, with connections that take more memory.
 func TestFullClusterServesACrowdWithTLS(t *testing.T) {
-	runFull(t, fullSetup{nodes: 3, hasTLS: true}, func(r *fullRun) []step {
+	runFull(t, fullSetup{nodes: 3, memory: crowdMemory, hasTLS: true}, func(r *fullRun) []step {
 		steps := []step{{"fill the memory", r.fillForCrowd}}
 		for i, n := range r.members {
-			steps = append(steps, crowd{500, r.tlsAddresses[i], r.clientTLS}.steps(n.Name)...)
+			steps = append(steps, crowd{1000, r.tlsAddresses[i], r.clientTLS}.steps(n.Name)...)
 		}
 		return steps
 	})
@@ -183,7 +193,7 @@ func TestFullClusterServesACrowdWithTLS(t *testing.T) {
 func TestLargeCrowd(t *testing.T) {
 	clients := min(10_000, serve.MaxConns(2)-1) // The processes have the test's open-file limit, and two protocols.
 	t.Logf("%d clients", clients)
-	runFull(t, fullSetup{nodes: 1, memory: 2 * memoryLimit, limitsProxy: true}, func(r *fullRun) []step {
+	runFull(t, fullSetup{nodes: 1, memory: crowdMemory, limitsProxy: true}, func(r *fullRun) []step {
 		return slices.Concat(crowd{size: clients, address: r.members[0].redis}.steps("n1"),
 			crowd{size: clients, address: r.proxyAddress}.steps("proxy"))
 	})
