@@ -1,11 +1,13 @@
 package keyspace
 
 import (
+	"hash/maphash"
 	"testing"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // TestBatchesShareTheAllowances checks that only a limited number of batches get memory beside an exhausted pool.
@@ -41,5 +43,14 @@ func TestShrunkenBudgetAdmitsFewValues(t *testing.T) {
 		if err := m.reserve(b.Work.Limit()); err != want {
 			t.Errorf("with %d values: got %v, want %v", values, err, want)
 		}
+	}
+}
+
+// TestPagesAreReservedBeforeTheyAreRead checks that values that fit an allowance one by one still have size hints.
+func TestPagesAreReservedBeforeTheyAreRead(t *testing.T) {
+	e, page := &Engine{seed: maphash.MakeSeed()}, store.Name{Key: "page"}
+	e.noteSize(page, 60_000)
+	if got := e.readHint([]store.Name{page, page}); got != 120_000 {
+		t.Errorf("two reads of a page reserve %d bytes", got)
 	}
 }

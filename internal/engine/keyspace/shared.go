@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"sync"
 
+	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/wire/store"
@@ -19,7 +20,7 @@ func (e *Engine) shareKey(r *store.Request) uint64 {
 	if e.store.Batcher == nil || r.Op != store.Load || !e.store.Batcher.Batches(r) {
 		return 0
 	}
-	if e.sizes.used.Load() && e.sizeHint(store.Name{Key: string(r.ID)}) > 0 {
+	if e.sizes.used.Load() && e.sizeHint(store.Name{Key: string(r.ID)}) > budget.Allowance {
 		return 0
 	}
 	return maphash.Bytes(e.seed, r.ID)

@@ -10,7 +10,7 @@ import (
 // A store does not reveal the size of a value before the value is read. So the engine remembers the sizes of the large
 // values that it has recently read or written, and reserves that much memory before it reads them again. The size is
 // only a hint: each value is charged at its real size when it arrives, and is discarded immediately if that charge
-// fails.
+// fails. Large here means above budget.Small, because many clients may each read several such values at once.
 
 // sizeHints is a direct-mapped cache of the sizes of large values.
 type sizeHints struct {
@@ -23,7 +23,7 @@ const sizeMask = 1<<32 - 1
 
 // noteSize updates the size cache with the size, in bytes, of the value of record n.
 func (e *Engine) noteSize(n store.Name, size int) {
-	large := size > budget.Allowance
+	large := size > budget.Small
 	if !large && !e.sizes.used.Load() {
 		return
 	}
@@ -68,7 +68,7 @@ func (e *Engine) Expect(l *budget.Lease, n store.Name) error { return l.Prepare(
 // lease l for the expected value. For a write, it remembers the size of the value for later reads.
 func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 	switch {
-	case !e.sizes.used.Load() && len(r.Data) <= budget.Allowance:
+	case !e.sizes.used.Load() && len(r.Data) <= budget.Small:
 	case r.Op == store.Load && !r.Brief:
 		return e.Expect(l, store.Name{Key: string(r.ID)})
 	case r.Op == store.Put, r.Op == store.Erase:
@@ -81,11 +81,10 @@ func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 // charges twice the value's size, because the response holds a copy. It also remembers the size, to estimate later
 // reads of the key.
 func (e *Engine) chargeResult(l *budget.Lease, r *store.Request, result *store.Result) error {
-	large := len(result.Data) > budget.Allowance
-	if r.Op == store.Load && !r.Brief && (large || e.sizes.used.Load()) {
+	if r.Op == store.Load && !r.Brief && (len(result.Data) > budget.Small || e.sizes.used.Load()) {
 		e.noteSize(store.Name{Key: string(r.ID)}, len(result.Data))
 	}
-	if !large {
+	if len(result.Data) <= budget.Allowance {
 		return nil
 	}
 	return l.Grow(2 * len(result.Data))
