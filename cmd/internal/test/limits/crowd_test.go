@@ -72,7 +72,7 @@ func (c crowd) dial(ctx context.Context) (*workload.Conn, error) {
 		nc = tls.Client(raw, c.tls)
 	}
 	conn := workload.NewConn(nc, stepTimeout)
-	_, err = conn.Do("PING")
+	_, err = conn.Do("ECHO", "hello") // PING would fail while a member catches up.
 	return conn, err
 }
 
