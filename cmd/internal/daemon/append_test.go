@@ -129,16 +129,18 @@ func (f *fullDisk) Write(b []byte) (int, error) {
 }
 
 func TestLogOnAFullDisk(t *testing.T) {
-	disk := &fullDisk{full: true}
-	log := testLog(t, disk)
-	for n := range 3 {
-		log.Info("line", "n", n)
-	}
-	disk.full = false
-	log.Info("after")
-	log.Info("at last")
-	if got := disk.String(); strings.Count(got, "were dropped") != 1 || !strings.Contains(got, "lines=3") ||
-		!strings.Contains(got, "msg=after") {
-		t.Errorf("got %s", got)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		disk := &fullDisk{full: true}
+		log := testLog(t, disk)
+		for n := range 3 {
+			log.Info("line", "n", n)
+		}
+		disk.full = false
+		log.Info("after")
+		log.Info("at last")
+		if got := disk.String(); strings.Count(got, "were dropped") != 1 || !strings.Contains(got, "lines=3") ||
+			!strings.Contains(got, "msg=after") {
+			t.Errorf("got %s", got)
+		}
+	})
 }

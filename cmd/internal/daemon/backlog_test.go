@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
+	"github.com/distcache/distcache/internal/test/realclock"
 	"github.com/distcache/distcache/internal/test/testutil"
 )
 
@@ -36,6 +37,7 @@ func (g *blockingWriter) String() string {
 
 func testLog(t *testing.T, w io.Writer) *slog.Logger {
 	t.Helper()
+	realclock.Check(t) // A logger waits for its output only for a while.
 	set := config.New("testd", "")
 	o := Flags(set)
 	if _, err := set.Parse(nil, nil); err != nil {

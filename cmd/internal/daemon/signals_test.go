@@ -138,24 +138,26 @@ func (f *fakeSyslog) Warning(s string) error { f.WriteString("warning: " + s); r
 func (f *fakeSyslog) Err(s string) error     { f.WriteString("err: " + s); return nil }
 
 func TestSyslogHasTheLevelsAndNoTime(t *testing.T) {
-	var f fakeSyslog
-	set := config.New("testd", "")
-	logging := set.Logging()
-	if _, err := set.Parse([]string{"-log-level", "debug"}, nil); err != nil {
-		t.Fatal(err)
-	}
-	log := newSyslogStream(&f, logging).logger().With("node", "n1").WithGroup("g")
-	log.Debug("a", "k", 1)
-	log.Info("b")
-	log.Warn("c")
-	log.Log(t.Context(), slog.LevelError+4, "d")
-	want := "debug: level=DEBUG msg=a node=n1 g.k=1\n" +
-		"info: level=INFO msg=b node=n1\n" +
-		"warning: level=WARN msg=c node=n1\n" +
-		"err: level=ERROR+4 msg=d node=n1\n"
-	if f.String() != want {
-		t.Errorf("syslog received\n%s, want\n%s", f.String(), want)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		var f fakeSyslog
+		set := config.New("testd", "")
+		logging := set.Logging()
+		if _, err := set.Parse([]string{"-log-level", "debug"}, nil); err != nil {
+			t.Fatal(err)
+		}
+		log := newSyslogStream(&f, logging).logger().With("node", "n1").WithGroup("g")
+		log.Debug("a", "k", 1)
+		log.Info("b")
+		log.Warn("c")
+		log.Log(t.Context(), slog.LevelError+4, "d")
+		want := "debug: level=DEBUG msg=a node=n1 g.k=1\n" +
+			"info: level=INFO msg=b node=n1\n" +
+			"warning: level=WARN msg=c node=n1\n" +
+			"err: level=ERROR+4 msg=d node=n1\n"
+		if f.String() != want {
+			t.Errorf("syslog received\n%s, want\n%s", f.String(), want)
+		}
+	})
 }
 
 // TestSignalSentTwice checks that a stop signal repeated immediately, as timeout(1) does, still leads to a clean
