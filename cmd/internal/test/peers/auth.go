@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
@@ -27,27 +29,33 @@ func (p protocol) withListenFlag(command []string) []string {
 	return command
 }
 
-// passwordRequests restrict the workers to database 0, and let the proxies check their password.
+// passwordRequests restrict the workers to benchmarkDB, and let the proxies check their password.
 var passwordRequests = []admin.AccessRequest{
 	{Do: "allow", Name: clientName, Rule: access.Rule{All: true}},
-	{Do: "allow", Name: workerName, Rule: access.Rule{Write: access.Grant{Databases: []int{0}}}},
+	{Do: "allow", Name: workerName, Rule: access.Rule{Write: access.Grant{Databases: []int{benchmarkDB}}}},
 	{Do: "password", Name: workerName, Passwords: []string{workerPassword}},
 }
 
-// dial connects to a server, and sends AUTH if p has a password.
+// dial connects to a server. For the Redis protocol, it sends AUTH if p has a password, and selects benchmarkDB.
 func (p protocol) dial(address string) (net.Conn, error) {
 	conn, err := net.DialTimeout("tcp", address, requestTimeout)
-	if err != nil || p.password == "" {
+	if err != nil || p.flag != redisProtocol.flag {
 		return conn, err
 	}
 	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
 	defer conn.SetDeadline(time.Time{})
-	if _, err = fmt.Fprintf(conn, "AUTH %s\r\n", p.password); err == nil {
-		err = expect(bufio.NewReader(conn), "+OK")
+	commands := []string{fmt.Sprint("SELECT ", benchmarkDB)}
+	if p.password != "" {
+		commands = slices.Insert(commands, 0, "AUTH "+p.password)
 	}
-	if err != nil {
-		conn.Close()
-		return nil, fmt.Errorf("AUTH: %w", err)
+	for _, command := range commands {
+		if _, err = fmt.Fprintf(conn, "%s\r\n", command); err == nil {
+			err = expect(bufio.NewReader(conn), "+OK")
+		}
+		if err != nil {
+			conn.Close()
+			return nil, fmt.Errorf("%s: %w", strings.Fields(command)[0], err)
+		}
 	}
 	return conn, nil
 }

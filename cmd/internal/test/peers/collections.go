@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"strconv"
 	"strings"
 	"sync"
@@ -174,7 +173,7 @@ func (s *system) send(connections, n int, command func(i int) []string) error {
 	errs := make([]error, connections)
 	for c := range connections {
 		wg.Go(func() {
-			conn, err := net.Dial("tcp", s.producers)
+			conn, err := redisProtocol.dial(s.producers)
 			if err != nil {
 				errs[c] = err
 				return

@@ -101,7 +101,7 @@ func TestFewWorkersDoNotShareConnections(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
 	defer l.Close()
-	clients, err := plainConnector(redisProtocol, slices.Repeat([]string{l.Addr().String()}, nodes))(2)
+	clients, err := plainConnector(memcachedText, slices.Repeat([]string{l.Addr().String()}, nodes))(2)
 	testutil.OK(t, err)
 	defer closeAll(clients)
 	used := map[client]bool{}

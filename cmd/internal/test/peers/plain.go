@@ -176,6 +176,9 @@ var memcachedText = protocol{
 	},
 }
 
+// benchmarkDB is the database of the Redis clients. It is not 0, because no application of a shared cluster uses that.
+const benchmarkDB = 1
+
 // redisProtocol is the Redis protocol, RESP.
 var redisProtocol = protocol{
 	flag: "-redis",

@@ -13,10 +13,10 @@ import (
 const clientName = "bench"
 
 // setRules gives the cluster the given number of access rules, as "dc_admin access" does. One of them restricts the
-// workers to sessions and database 0. Clients without a rule may do nothing, so every request fails unless the servers
+// workers to sessions and two databases. Clients without a rule may do nothing, so every request fails unless the servers
 // apply that rule.
 func (c *contestant) setRules(ctx context.Context, count int) error {
-	rule := access.Rule{Write: access.Grant{Sessions: true, Databases: []int{0}}}
+	rule := access.Rule{Write: access.Grant{Sessions: true, Databases: []int{0, benchmarkDB}}}
 	requests := []admin.AccessRequest{{Do: "allow", Name: clientName, Rule: rule}, {Do: "default", Name: "none"}}
 	for i := 1; i < count; i++ {
 		requests = append(requests, admin.AccessRequest{Do: "allow", Name: fmt.Sprintf("app%d-*", i), Rule: rule})

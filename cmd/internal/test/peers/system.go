@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
@@ -156,12 +157,14 @@ func (l *lab) awaitWritesAt(addresses ...string) {
 	}
 }
 
-// dial opens n connections to the Redis address at. They last until the end of the current scope.
+// dial opens n connections to benchmarkDB at a Redis address. They last until the end of the current scope.
 func (l *lab) dial(at string, n int) (conns []*redisconn.Conn) {
 	for range n {
 		conn, err := redisconn.Dial(at, stepTimeout)
 		l.check(err)
 		l.cleanup(func() { conn.Close() })
+		_, err = conn.Do("SELECT", strconv.Itoa(benchmarkDB))
+		l.check(err)
 		conns = append(conns, conn)
 	}
 	return conns
