@@ -19,3 +19,6 @@ var _ store.AsyncStore = proxyExtension{}
 func (p proxyExtension) Start(r *store.Request, deadline time.Time, done store.Completion) {
 	p.start(r, deadline, done)
 }
+
+// TakesRequestDB marks the store for optional.Interfaces.TakesRequestDB.
+func (proxyExtension) TakesRequestDB() {}

@@ -120,8 +120,8 @@ func TestReadAheadMixesNoVersions(t *testing.T) {
 				s.put(i, "new"+value)
 			}
 		})
-		s.client.Send(s.pipeline(readPrefix))
-		s.client.Want(strings.Repeat(newPrefix, 100))
+		s.client.Send("EXISTS s000\r\n" + s.pipeline(readPrefix)) // Reads of values alone would need no transaction.
+		s.client.Want(":1\r\n" + strings.Repeat(newPrefix, 100))
 	})
 }
 

@@ -22,3 +22,6 @@ var (
 
 // CountDatabases implements optional.DatabaseCounter.
 func (memoryExtension) CountDatabases(context.Context) (int, error) { return wire.Databases, nil }
+
+// TakesRequestDB marks the store for optional.Interfaces.TakesRequestDB.
+func (memoryExtension) TakesRequestDB() {}

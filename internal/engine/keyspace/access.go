@@ -35,6 +35,9 @@ import (
 // authorize returns wire.Denied unless the client may read all records in txn.Names. A transaction that names no
 // records, such as INFO, may have to work without a leader.
 func (txn *Txn) authorize(ctx context.Context) error {
+	if txn.Client == nil {
+		return nil
+	}
 	if len(txn.Names) == 0 {
 		return txn.Client.Recent().Any()
 	}
@@ -119,10 +122,10 @@ func (j *job[T, O]) authorize(ctx context.Context) bool {
 	return err == nil
 }
 
-// recheckRequest makes a proxy send w, a single store request, only while client may write its database.
-func recheckRequest(w *resend.Write, client *access.Client) {
+// recheckRequest makes a proxy send w, a single store request, only while client may write the database db.
+func recheckRequest(w *resend.Write, client *access.Client, db uint8) {
 	if client.IsCheckedByProxy() {
-		allows := func(r *access.Rights) bool { return r.MayUseDatabase(0, access.Write) }
+		allows := func(r *access.Rights) bool { return r.MayUseDatabase(db, access.Write) }
 		w.Recheck = func() error { return access.Clients{client}.Recheck(allows) }
 	}
 }

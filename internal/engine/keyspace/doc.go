@@ -76,9 +76,8 @@
 //     (retry.go).
 //   - Repeated reads: the retry of a long transaction that only reads gets all its records at once (repeatedread.go).
 //
-// The memcached server bypasses transactions in three cases: for a get of many keys (wire/memcache/bulkget.go), for a
-// plain get outside database 0, and for a plain set there if the store is in memory (wire/memcache/database.go). Each
-// is still one linearizable request, which follows the connection's earlier commands.
+// Commands that need only one linearizable request bypass transactions: those that are a store.Request (command.go),
+// and reads of many strings (loadall.go, loadgroup.go). Each still follows its connection's earlier commands.
 //
 // # Exceptions
 //

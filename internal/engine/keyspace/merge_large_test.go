@@ -32,7 +32,7 @@ func TestLargeValueIsReadAlone(t *testing.T) {
 		}
 		for i, want := range [][]int{{2, 1}, {1}} {
 			namesPerRead = nil
-			send := e.OpenMergedRead(t.Context(), name("other"))
+			send := e.OpenMergedRead(t.Context(), nil, name("other"))
 			var load sync.WaitGroup
 			load.Go(func() {
 				if r, err := e.Load(t.Context(), nil, name("large")); err != nil || len(r.Value) != size {

@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/engine/keyspace"
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/protocol/virtualkey"
+	"github.com/distcache/distcache/internal/test/testsite"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -87,6 +90,39 @@ func TestVirtualRecordsAreReadAlone(t *testing.T) {
 		}
 		if loads.Wait(); missed.Load() > 0 {
 			t.Errorf("%d loads have missed the record", missed.Load())
+		}
+	})
+}
+
+// TestCheckedReadsMergeAcrossDatabases checks that the reads of clients whose rights have been checked share a request
+// whatever their databases, and that a client without the right never joins that request.
+func TestCheckedReadsMergeAcrossDatabases(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		node := testsite.StartWithRules(t, 1).Leader()
+		e, s := newEngine(t)
+		databases := map[string]uint8{"shop": 1, "blog": 3}
+		for application, db := range databases {
+			part := codec.StringPart(db, []byte("k"), wire.Record{Value: []byte(application)})
+			_, err := s.Keyspace.Commit(t.Context(), []wire.Part{part})
+			testutil.OK(t, err)
+		}
+		send := e.OpenMergedRead(t.Context(), node.AccessGuard().Relayed("root", "client"), name("first"))
+		var loads sync.WaitGroup
+		for application := range databases {
+			for owner, db := range databases {
+				loads.Go(func() {
+					r, err := e.Load(t.Context(), node.AccessGuard().Relayed(application, "client"), store.Name{DB: db, Key: "k"})
+					isOwn := owner == application
+					if isOwn && string(r.Value) != owner || !isOwn && (err != wire.Denied || r.Value != nil) {
+						t.Errorf("%s in the database of %s: got %q, %v", application, owner, r.Value, err)
+					}
+				})
+			}
+		}
+		synctest.Wait()
+		send()
+		if loads.Wait(); s.reads.Load() != 1 {
+			t.Errorf("got %d reads, want 1", s.reads.Load())
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package keyspace
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,6 +47,18 @@ func (j *job[T, O]) groupTxn() *Txn {
 	return j.txn
 }
 
+// groupedNames returns the number of records that the job's command names. ok is false if the command cannot be part of
+// a group.
+func (j *job[T, O]) groupedNames() (n int, ok bool) {
+	if j.isLoad && !j.alone { // Its group may need no transaction; see loadgroup.go.
+		return 1, true
+	}
+	if txn := j.groupTxn(); txn != nil {
+		return len(txn.Names), true
+	}
+	return 0, false
+}
+
 // Join adds request, which is queued behind j on the same connection, to the commands that share j's commit. It reports
 // whether that was possible. The server calls Join through the interface [serve.Joiner].
 //
@@ -58,13 +69,17 @@ func (j *job[T, O]) Join(request serve.Request) bool {
 	if !ok || !j.Leads || j.Crowded() {
 		return false
 	}
-	if j.groupTxn() == nil || next.groupTxn() == nil {
+	if j.group == nil {
+		if j.names, ok = j.groupedNames(); !ok {
+			return false
+		}
+		j.group = []*job[T, O]{j}
+	}
+	names, ok := next.groupedNames()
+	if !ok {
 		return false
 	}
-	if j.group == nil {
-		j.group, j.names = []*job[T, O]{j}, len(j.txn.Names)
-	}
-	j.names += len(next.txn.Names)
+	j.names += names
 	if j.names > maxGroup || len(j.group) == maxGroup {
 		return false
 	}
@@ -80,6 +95,10 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	j.group = nil
 	n, err := 0, error(nil)
 	if len(jobs) > 1 {
+		n, err = loadGroup(ctx, jobs)
+	}
+	isLoaded := n > 0
+	if len(jobs) > 1 && !isLoaded && err == nil {
 		err = j.e.Do(ctx, combine(jobs, &n))
 	}
 	switch {
@@ -101,6 +120,14 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	jobs[max(n, 1)-1].Split()
 	for _, unfinished := range jobs[n:] {
 		O(&unfinished.cmd).Free() // Release any memory that the command still holds from an attempt that was discarded.
+	}
+	for _, member := range jobs[:n] {
+		switch {
+		case err != nil:
+			O(&member.cmd).OnTxnDone(err)
+		case !isLoaded:
+			O(&member.cmd).OnTxnDone(member.txn.err)
+		}
 	}
 	finishGroup(jobs[:n], err)
 	return n > 0
@@ -129,8 +156,13 @@ func combine[T any, O interface {
 	*T
 	Command
 }](jobs []*job[T, O], n *int) *Txn {
+	for _, j := range jobs {
+		if j.txn == nil {
+			j.txn = O(&j.cmd).Txn()
+		}
+	}
 	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory, Client: jobs[0].txn.Client,
-		Resend: jobs[0].txn.Resend}
+		Resend: jobs[0].txn.Resend, members: make([]*Txn, 0, len(jobs))}
 	if whole.Resend != nil { // If any command that has run is abandoned, then so is the youngest.
 		whole.Abandoned = func() bool { return *n > 0 && jobs[*n-1].txn.isAbandoned() }
 	}
@@ -226,9 +258,6 @@ func finishGroup[T any, O interface {
 	*T
 	Command
 }](jobs []*job[T, O], err error) {
-	for _, j := range jobs {
-		O(&j.cmd).OnTxnDone(cmp.Or(err, j.txn.err))
-	}
 	n := len(jobs)
 	if n > 0 && err == nil {
 		n = reserveRoom(jobs)

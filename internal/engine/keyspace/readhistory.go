@@ -18,6 +18,8 @@ type readHistory struct {
 	// hasLatecomer is true if a transaction has joined the batch after the first read. The data already read may then
 	// lack writes that this transaction must see.
 	hasLatecomer bool
+
+	lists uint32 // the number of lists of missing records that batch.read has begun
 }
 
 // mode returns the flags for the next read. values says whether the records' values are needed.

@@ -20,10 +20,10 @@ func (e *Engine) shareKey(r *store.Request) uint64 {
 	if e.store.Batcher == nil || r.Op != store.Load || !e.store.Batcher.Batches(r) {
 		return 0
 	}
-	if e.sizes.used.Load() && e.sizeHint(store.Name{Key: string(r.ID)}) > budget.Allowance {
+	if e.sizes.used.Load() && e.sizeHint(nameOf(r)) > budget.Allowance {
 		return 0
 	}
-	return maphash.Bytes(e.seed, r.ID)
+	return maphash.Bytes(e.seed, r.ID) + uint64(r.DB)
 }
 
 // A sharedRead is a job of any command type that takes part in a batch.
@@ -45,7 +45,7 @@ func (j *job[T, O]) DoBatch(ctx context.Context, all []serve.Request) (left []se
 	}
 	for i, result := range j.e.store.Batcher.Batch(ctx, requests) {
 		if mutant.ReuseSharedRead {
-			if old, found := mutantResults.Swap([2]any{j.e, string(requests[i].ID)}, result); found {
+			if old, found := mutantResults.Swap([2]any{j.e, nameOf(requests[i])}, result); found {
 				result = old.(store.Result)
 			}
 		}

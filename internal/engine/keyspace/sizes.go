@@ -51,6 +51,9 @@ func (e *Engine) sizeHint(n store.Name) int {
 
 // readHint estimates how many bytes of values a read of the named records will return.
 func (e *Engine) readHint(names []store.Name) (size int) {
+	if !e.sizes.used.Load() {
+		return 0
+	}
 	for _, n := range names {
 		size += e.sizeHint(n)
 		if size > store.MaxRead && len(names) > 1 {
@@ -64,15 +67,18 @@ func (e *Engine) readHint(names []store.Name) (size int) {
 // the value and one copy. Call it before Load. It returns [budget.ErrBusy] if the memory is not available.
 func (e *Engine) Expect(l *budget.Lease, n store.Name) error { return l.Prepare(2 * e.sizeHint(n)) }
 
+// nameOf returns the name of the record that r uses.
+func nameOf(r *store.Request) store.Name { return store.Name{DB: r.DB, Key: string(r.ID)} }
+
 // expectRequest updates the memory estimates before the store request r is sent. For a read, it reserves memory in the
 // lease l for the expected value. For a write, it remembers the size of the value for later reads.
 func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 	switch {
 	case !e.sizes.used.Load() && len(r.Data) <= budget.Small:
 	case r.Op == store.Load && !r.Brief:
-		return e.Expect(l, store.Name{Key: string(r.ID)})
+		return e.Expect(l, nameOf(r))
 	case r.Op == store.Put, r.Op == store.Erase:
-		e.noteSize(store.Name{Key: string(r.ID)}, len(r.Data))
+		e.noteSize(nameOf(r), len(r.Data))
 	}
 	return nil
 }
@@ -82,7 +88,7 @@ func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 // reads of the key.
 func (e *Engine) chargeResult(l *budget.Lease, r *store.Request, result *store.Result) error {
 	if r.Op == store.Load && !r.Brief && (len(result.Data) > budget.Small || e.sizes.used.Load()) {
-		e.noteSize(store.Name{Key: string(r.ID)}, len(result.Data))
+		e.noteSize(nameOf(r), len(result.Data))
 	}
 	if len(result.Data) <= budget.Allowance {
 		return nil

@@ -19,6 +19,9 @@ var operations = [...]wire.Op{
 // Encode appends the request payload for r to dst, and returns the wire operation and the extended slice. If r is
 // invalid or too large to send, the error is the [wire.Status] that a server would respond with.
 func Encode(dst []byte, r *store.Request) (wire.Op, []byte, error) {
+	if r.DB != 0 {
+		return encodeInOtherDB(dst, r)
+	}
 	op := operations[r.Op]
 	var err error
 	switch r.Op {

@@ -23,6 +23,7 @@ const (
 // stores increasing numbers in all keys at once. Other clients read the keys in random order. They must see every
 // acknowledged number, and never a smaller number after a larger one.
 func bulkRound(c *client) bool {
+	c.db = []int{0, 5}[c.rng.IntN(2)]
 	keys := make([]string, bulkKeys)
 	for i := range keys {
 		keys[i] = fmt.Sprint(c.key, ":", i)
@@ -33,7 +34,7 @@ func bulkRound(c *client) bool {
 		shuffled := slices.Clone(keys)
 		c.rng.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
 		e, read := c.nearby(), c.readPipelined
-		if e.DialMemcached != nil && c.rng.IntN(2) == 0 {
+		if e.DialMemcached != nil && c.db == 0 && c.rng.IntN(2) == 0 {
 			read = c.readMemcached
 		}
 		least := int(acknowledged.Load())
@@ -81,23 +82,30 @@ func (c *client) checkBulk(e Endpoint, values []string, least int) {
 	}
 }
 
-// readPipelined reads keys with one pipeline, which has an MGET for the first half of the keys and a GET for each other
-// key. It returns the values in the order of keys, and checks that the MGET is atomic.
+// readPipelined reads keys with one pipeline, which has an MGET for none, half or all of the keys, and a GET for each
+// other key. It returns the values in the order of keys, and checks that the MGET is atomic.
 func (c *client) readPipelined(e Endpoint, keys []string) (values []string, err error) {
-	half := len(keys) / 2
-	commands := []command{commandWithKeys("MGET", keys[:half])}
-	for _, key := range keys[half:] {
+	together := c.rng.IntN(3) * len(keys) / 2
+	var commands []command
+	if together > 0 {
+		commands = append(commands, commandWithKeys("MGET", keys[:together]))
+	}
+	for _, key := range keys[together:] {
 		commands = append(commands, command{"GET", key})
 	}
 	replies, err := c.doAll(e, commands...)
 	if err != nil {
 		return nil, err
 	}
-	values = replies[0].texts()
-	if len(values) != half || slices.Min(values) != slices.Max(values) {
-		c.Fail(NotSerializable, "%s at %s: MGET returned %v", c.key, e.Name, replies[0])
+	replies = replies[len(replies)-len(commands):] // Skip the reply to SELECT.
+	if together > 0 {
+		values = replies[0].texts()
+		if len(values) != together || slices.Min(values) != slices.Max(values) {
+			c.Fail(NotSerializable, "%s at %s: MGET returned %v", c.key, e.Name, replies[0])
+		}
+		replies = replies[1:]
 	}
-	for _, r := range replies[1:] {
+	for _, r := range replies {
 		values = append(values, r.text)
 	}
 	return values, nil

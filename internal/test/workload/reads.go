@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"slices"
 	"strconv"
 	"sync/atomic"
 )
@@ -10,18 +11,22 @@ import (
 // to one node at the same instant, so that they arrive before, during and after each other's batches.
 func readsRound(c *client) bool {
 	const writes, readers = 5, 4
-	c.db = []int{0, 5}[c.rng.IntN(2)] // Outside database 0, another mechanism forms the batches.
+	c.db = []int{0, 5}[c.rng.IntN(2)]
+	read, write := command{"GET", c.key}, command{"SET", c.key}
+	if c.rng.IntN(3) == 0 { // Another mechanism forms the batches of HGET.
+		read, write = command{"HGET", c.key, "field"}, command{"HSET", c.key, "field"}
+	}
 	var checked atomic.Bool
 	// startReads starts concurrent reads, which must return at least the number acknowledged.
 	startReads := func(acknowledged int) (wait func()) {
 		return c.spawn(readers, func(c *client, _ int) {
-			got, err := c.do(c.home, command{"GET", c.key})
+			got, err := c.do(c.home, read)
 			if err != nil {
 				return
 			}
 			checked.Store(true)
 			if n, _ := strconv.Atoi(got.text); n < acknowledged { // A missing key counts as 0.
-				c.Fail(StaleResponse, "after SET %s %d, GET at %s returned %q", c.key, acknowledged, c.home.Name,
+				c.Fail(StaleResponse, "after %v %d, %v at %s returned %q", write, acknowledged, read, c.home.Name,
 					got.text)
 			}
 		})
@@ -29,7 +34,7 @@ func readsRound(c *client) bool {
 	for n := 1; n <= writes; n++ {
 		c.pause()
 		waitEarly := startReads(n - 1)
-		_, err := c.do(c.anywhere(), command{"SET", c.key, n})
+		_, err := c.do(c.anywhere(), append(slices.Clip(write), n))
 		if err == nil {
 			startReads(n)()
 		}

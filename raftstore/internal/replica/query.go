@@ -41,7 +41,7 @@ func (r *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 	if err != nil || found {
 		return d, err
 	}
-	if q.In == state.Records {
+	if q.In != state.Sessions {
 		if _, ending, err := r.State.Have(q.In, q.ID, 0); err != nil || ending {
 			return d, cmp.Or(err, batch.ErrRetry)
 		}

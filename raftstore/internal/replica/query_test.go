@@ -3,7 +3,9 @@ package replica
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
@@ -52,4 +54,11 @@ func TestRecordIsNotGoneTooEarly(t *testing.T) {
 	is(1199, batch.ErrRetry)
 	apply(1199, store(3, wire.Condition{If: wire.IfPresent}))
 	is(1199, wire.NotOK)
+
+	part := entry.Part{Part: codec.StringPart(2, []byte("key"), wire.Record{Timeout: 100 * time.Millisecond})}
+	apply(1200, entry.Op{Kind: entry.Change, Identity: entry.Identity{Origin: 1, Counter: 4, Low: 1},
+		Data: entry.AppendPart(nil, &part)})
+	if _, err := n.Read(Query{In: state.Database(2), ID: part.Key}, 1300); err != batch.ErrRetry {
+		t.Errorf("in another database: %v, want %v", err, batch.ErrRetry)
+	}
 }

@@ -77,6 +77,9 @@ func (c *Spec) KeysOf(args [][]byte) (indexes []int) {
 	if last < 0 {
 		last += len(args)
 	}
+	if last > c.Keys[0] {
+		indexes = make([]int, 0, len(args))
+	}
 	for i := c.Keys[0]; i > 0 && i <= last && i < len(args); i += c.Keys[2] {
 		indexes = append(indexes, i)
 	}
