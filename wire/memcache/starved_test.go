@@ -56,7 +56,7 @@ func TestSetThatWaitsForMemoryKeepsTheOldValue(t *testing.T) {
 	}
 }
 
-// TestLargeSetSkipsTheLine checks that the parsers tell a value that is too large for a turn by its header.
+// TestLargeSetSkipsTheLine checks that the parsers tell a value that is too large for a permit by its header.
 func TestLargeSetSkipsTheLine(t *testing.T) {
 	for name, set := range largeSets {
 		testutil.RunBubble(t, name, func(t *testing.T) {

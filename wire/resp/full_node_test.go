@@ -88,8 +88,8 @@ func TestFullNodeKeepsLoadedScripts(t *testing.T) {
 	})
 }
 
-// TestTransactionsTakeTurns checks that open transactions of small commands count toward MaxHeld.
-func TestTransactionsTakeTurns(t *testing.T) {
+// TestTransactionsWaitForPermits checks that open transactions of small commands count toward MaxHeld.
+func TestTransactionsWaitForPermits(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		const clients, commands = 20, 10
 		n := startFillingNode(t, resp.Limits{MaxHeld: 1, RequestTimeout: time.Minute})
@@ -121,7 +121,7 @@ func TestTransactionsTakeTurns(t *testing.T) {
 	})
 }
 
-// TestLargeCommandSkipsTheLine checks that the parser tells a command that is too large for a turn by its header.
+// TestLargeCommandSkipsTheLine checks that the parser tells a command that is too large for a permit by its header.
 func TestLargeCommandSkipsTheLine(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		n := startFillingNode(t, resp.Limits{MaxHeld: 1})

@@ -45,7 +45,7 @@
 // The bytes passed to Next belong to the Conn and are valid only during the call; [Call.Keep] copies the parts that a
 // request needs later. Responses are appended to a buffer of the Conn. All these buffers are pooled and counted against
 // the limits. Several servers may also share a memory budget ([Server.SetBudget]) for large messages and for executing
-// requests. At the limits, connections take turns with the memory for messages of usual size (turn.go).
+// requests. At the limits, connections wait for permits to use the memory for messages of usual size (permit.go).
 //
 // # Connection life cycle
 //

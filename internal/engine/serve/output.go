@@ -146,7 +146,7 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 // budget. Both are in bytes. encode reports whether a has called HangUpInstead. The caller holds c.mu.
 //
 // If the server is over its output buffer limit and this connection buffers more than its share and more than
-// turnBytes, encode closes the connection. There are three exceptions:
+// permitBytes, encode closes the connection. There are three exceptions:
 //   - Space was reserved for the response.
 //   - The memory budget can keep covering the response.
 //   - The response is only a status. A status often follows large responses at once, before even a fast client can have
@@ -163,10 +163,10 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) (isLast bool
 	limit := c.s.cfg.MaxUntaken
 	all := c.s.counters.untaken.Add(int64(n - reserved))
 	needsRoom := reserved == 0 && n > maxStatusResponse
-	if needsRoom && all > int64(limit) && c.out.size > max(turnBytes, c.fairShare(limit)) {
+	if needsRoom && all > int64(limit) && c.out.size > max(permitBytes, c.fairShare(limit)) {
 		if paid := min(prepaid, n); c.keepPaid(paid) {
 			prepaid -= paid
-		} else if c.out.paid == 0 || c.out.size-c.out.paid > max(turnBytes, c.fairShare(limit)) {
+		} else if c.out.paid == 0 || c.out.size-c.out.paid > max(permitBytes, c.fairShare(limit)) {
 			c.s.counters.stalled.Add(1)
 			c.logClosed(errOutputBufferLimit, "bytes", c.out.size)
 			c.fail(errOutputBufferLimit)
@@ -282,9 +282,9 @@ func (c outputSource) Wrote(n int, err error) {
 	c.s.counters.bytesOut.Add(uint64(n))
 	c.releaseOutput(c.out.writing)
 	c.out.writing, c.out.blockedSince = nil, time.Time{}
-	if c.turn != nil {
-		c.turn.isWriting = false
-		c.endTurnIfUnused() // A postponed response needs a new turn.
+	if c.permit != nil {
+		c.permit.isWriting = false
+		c.endPermitIfUnused() // A postponed response needs a new permit.
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.broken == nil {
 		c.s.counters.stalled.Add(1)

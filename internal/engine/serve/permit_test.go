@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// crowdSize is the number of clients in a crowd, which far exceeds the turns of a crowdServer.
-	crowdSize = 10 * minTurns
+	// crowdSize is the number of clients in a crowd, which far exceeds the permits of a crowdServer.
+	crowdSize = 10 * minPermits
 	// crowdTimeout is the RequestTimeout of a crowdServer.
 	crowdTimeout = 2 * time.Second
 )
 
-// page is a request or response that needs a turn.
+// page is a request or response that needs a permit.
 var page = strings.Repeat("x", 20_000)
 
 // A holdingSession adds these requests to the test protocol:
@@ -63,7 +63,7 @@ func (s holdingSession) Next(b []byte) (int, error) {
 	return len(line) + 1, nil
 }
 
-// A crowdServer has minTurns turns, and no other memory for a page.
+// A crowdServer has minPermits permits, and no other memory for a page.
 type crowdServer struct {
 	*testServer
 	t *testing.T
@@ -82,8 +82,8 @@ func startCrowdServer(t *testing.T, change ...func(*Config)) crowdServer {
 	t.Cleanup(func() {
 		s.Close()
 		s.completeAll("")
-		if n := s.counters.unfinished.Load(); s.turns.taken != 0 || s.turns.hasWaiters() || n != 0 {
-			t.Errorf("%d turns and %d bytes are left after Close", s.turns.taken, n)
+		if n := s.counters.unfinished.Load(); s.permits.taken != 0 || s.permits.hasWaiters() || n != 0 {
+			t.Errorf("%d permits and %d bytes are left after Close", s.permits.taken, n)
 		}
 	})
 	return s
@@ -121,28 +121,28 @@ func (s crowdServer) wantExecuting(want int) {
 	}
 }
 
-func TestCrowdTakesTurns(t *testing.T) {
+func TestCrowdWaitsForPermits(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startCrowdServer(t)
 		for n := range crowdSize {
 			s.crowd(1, fmt.Sprintf("do %d %s\n", n, page))
 		}
 		for n := range crowdSize {
-			s.wantExecuting(min(crowdSize-n, minTurns))
+			s.wantExecuting(min(crowdSize-n, minPermits))
 			used := s.counters.unfinished.Load() + s.Stats().Held
-			if most := int64(s.cfg.MaxHeld + minTurns*turnBytes); used > most {
+			if most := int64(s.cfg.MaxHeld + minPermits*permitBytes); used > most {
 				t.Fatalf("requests take %d bytes, want at most %d", used, most)
 			}
 			j := <-s.begun
 			if got, _, _ := strings.Cut(string(j.key), " "); got != strconv.Itoa(n) {
-				t.Fatalf("request %s has the turn of request %d", got, n)
+				t.Fatalf("request %s has the permit of request %d", got, n)
 			}
 			j.complete("done")
 		}
 	})
 }
 
-func TestWhoNeedsNoTurn(t *testing.T) {
+func TestWhoNeedsNoPermit(t *testing.T) {
 	for name, c := range map[string]struct {
 		input   string
 		maxHeld int
@@ -161,21 +161,21 @@ func TestWhoNeedsNoTurn(t *testing.T) {
 
 func TestRequestsInFlightCountAsInput(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		s := startCrowdServer(t, func(cfg *Config) { cfg.MaxHeld = 2 * turnBytes })
+		s := startCrowdServer(t, func(cfg *Config) { cfg.MaxHeld = 2 * permitBytes })
 		s.crowd(crowdSize, "many\ndo "+page+"\n")
 		s.crowd(crowdSize, "do "+page+"\n")
-		s.wantExecuting(crowdSize + minTurns)
+		s.wantExecuting(crowdSize + minPermits)
 	})
 }
 
-func TestPipelineYieldsItsTurn(t *testing.T) {
+func TestPipelineYieldsItsPermit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		const transactions = 10 // They fill the limit, which the requests in flight alone do not reach.
 		s := startCrowdServer(t, func(cfg *Config) { cfg.MaxHeld = transactions * len(page) })
 		s.crowd(transactions, fmt.Sprintln("hold", len(page)))
-		s.crowd(minTurns, "do first "+page+"\n"+strings.Repeat("do later "+page+"\n", 10))
+		s.crowd(minPermits, "do first "+page+"\n"+strings.Repeat("do later "+page+"\n", 10))
 		s.crowd(1, "do other "+page+"\n")
-		for range minTurns {
+		for range minPermits {
 			(<-s.begun).complete("done")
 			synctest.Wait()
 		}
@@ -185,19 +185,19 @@ func TestPipelineYieldsItsTurn(t *testing.T) {
 	})
 }
 
-// TestHeldMemoryNeedsOneTurn checks that transactions wait for a turn, and then finish although others are in line.
-func TestHeldMemoryNeedsOneTurn(t *testing.T) {
+// TestHeldMemoryNeedsOnePermit checks that transactions wait for a permit, and then finish although others are in line.
+func TestHeldMemoryNeedsOnePermit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startCrowdServer(t)
 		s.crowd(crowdSize, "hold 20000\nsay "+page+"\nhold 40000\ndo exec\ndrain\nhold 0\n")
 		for n := range crowdSize {
-			s.wantExecuting(min(crowdSize-n, minTurns))
+			s.wantExecuting(min(crowdSize-n, minPermits))
 			(<-s.begun).complete("done")
 		}
 	})
 }
 
-func TestBorrowerNeedsNoTurn(t *testing.T) {
+func TestBorrowerNeedsNoPermit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startCrowdServer(t)
 		s.crowd(crowdSize, "do "+page+"\n")
@@ -211,17 +211,17 @@ func TestBorrowerNeedsNoTurn(t *testing.T) {
 	})
 }
 
-// TestGrowingRequestLeavesItsTurn checks that a request that outgrows its turn gives it up once it has borrowed.
-func TestGrowingRequestLeavesItsTurn(t *testing.T) {
+// TestGrowingRequestLeavesItsPermit checks that a request that outgrows its permit gives it up once it has borrowed.
+func TestGrowingRequestLeavesItsPermit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startCrowdServer(t)
 		s.join("say " + strings.Repeat("x", 100_000))
 		s.crowd(crowdSize, "do "+page+"\n")
-		s.wantExecuting(minTurns)
+		s.wantExecuting(minPermits)
 	})
 }
 
-func TestBlockedRequestEndsItsTurn(t *testing.T) {
+func TestBlockedRequestEndsItsPermit(t *testing.T) {
 	for name, input := range map[string]string{"arguments": "block " + page + "\n", "held": "hold 20000\nblock a\n"} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			s := startCrowdServer(t)
@@ -231,7 +231,7 @@ func TestBlockedRequestEndsItsTurn(t *testing.T) {
 	}
 }
 
-func TestSilentClientsLoseTheirTurns(t *testing.T) {
+func TestSilentClientsLoseTheirPermits(t *testing.T) {
 	large := "100000 " + strings.Repeat("x", 100_000)
 	for name, c := range map[string]struct {
 		silent       int
@@ -239,7 +239,7 @@ func TestSilentClientsLoseTheirTurns(t *testing.T) {
 		want         string
 	}{
 		"within a request":       {crowdSize, "say " + page, "say " + page, page},
-		"within a transaction":   {minTurns, "hold 20000\n", "say " + page, page},
+		"within a transaction":   {minPermits, "hold 20000\n", "say " + page, page},
 		"within a large request": {1, large[:20_000], large, "received"},
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
@@ -254,7 +254,7 @@ func TestSilentClientsLoseTheirTurns(t *testing.T) {
 	}
 }
 
-// TestSilenceIsHarmlessWithoutALine checks that only MessageTimeout limits a client for whose turn nobody waits.
+// TestSilenceIsHarmlessWithoutALine checks that only MessageTimeout limits a client for whose permit nobody waits.
 func TestSilenceIsHarmlessWithoutALine(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startCrowdServer(t)
@@ -298,28 +298,28 @@ func TestSlowReaderIsNotSilent(t *testing.T) {
 	})
 }
 
-func TestWaitForATurnTimesOut(t *testing.T) {
+func TestWaitForAPermitTimesOut(t *testing.T) {
 	for name, input := range map[string]string{"request": "do " + page + "\n", "transaction": "hold 20000\n"} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			s := startCrowdServer(t)
-			s.crowd(minTurns, "do "+page+"\n")
+			s.crowd(minPermits, "do "+page+"\n")
 			began := time.Now()
 			s.join(input).want("starved")
 			if took := time.Since(began); took != crowdTimeout {
 				t.Errorf("the request was rejected after %v, want %v", took, crowdTimeout)
 			}
-			s.wantExecuting(minTurns)
+			s.wantExecuting(minPermits)
 		})
 	}
 }
 
-func TestUnreadResponsesTakeTurns(t *testing.T) {
+func TestUnreadResponsesWaitForPermits(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		// Responses that are due may take 5 MiB however low the limit is.
 		const free = 5 * maxConnBuffer
 		answer := strings.Repeat("x", 60_000)
 		s := startCrowdServer(t, func(cfg *Config) { cfg.MaxUntaken = 1 << 20 })
-		for range free/len(answer) + 2*minTurns - 1 {
+		for range free/len(answer) + 2*minPermits - 1 {
 			s.join("load a\n")
 			j := <-s.begun
 			testutil.OK(t, j.c.budget.Work.Take(t.Context(), len(answer)))
@@ -327,8 +327,8 @@ func TestUnreadResponsesTakeTurns(t *testing.T) {
 			j.complete(answer)
 			s.completeAll(answer)
 		}
-		if n := s.Stats().Untaken; n > free+minTurns*turnBytes {
-			t.Errorf("unread responses take %d bytes, want at most %d", n, free+minTurns*turnBytes)
+		if n := s.Stats().Untaken; n > free+minPermits*permitBytes {
+			t.Errorf("unread responses take %d bytes, want at most %d", n, free+minPermits*permitBytes)
 		}
 		began := time.Now()
 		small := s.join("load small\ndo write\n")
@@ -343,12 +343,12 @@ func TestUnreadResponsesTakeTurns(t *testing.T) {
 
 		p := s.join("load a\n")
 		s.completeAll(answer)
-		synctest.Sleep(2 * s.patience()) // The clients that do not read lose their turns.
+		synctest.Sleep(2 * s.patience()) // The clients that do not read lose their permits.
 		s.completeAll(answer)
 		p.want(answer)
-		synctest.Sleep(4 * s.patience()) // Nobody waits for the turns of the others.
-		if n := s.Stats().Stalled; n == 0 || n > minTurns {
-			t.Errorf("%d clients were disconnected, want 1 to %d", n, minTurns)
+		synctest.Sleep(4 * s.patience()) // Nobody waits for the permits of the others.
+		if n := s.Stats().Stalled; n == 0 || n > minPermits {
+			t.Errorf("%d clients were disconnected, want 1 to %d", n, minPermits)
 		}
 	})
 }
