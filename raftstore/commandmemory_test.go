@@ -73,3 +73,18 @@ func TestFullFollowerForwardsFewLargeWrites(t *testing.T) {
 		})
 	}
 }
+
+// TestLargeCommitWaitsForTheCollector checks that a commit waits before it is copied, and again before it is applied.
+func TestLargeCommitWaitsForTheCollector(t *testing.T) {
+	testutil.SerialBubble(t, func(t *testing.T) {
+		s := testcluster.Start(t, 1).Leader().Store
+		part := wire.Part{Do: wire.DoStore, Key: []byte("page"), Value: make([]byte, 100_000)}
+		n := testutil.Collections(1, func() {
+			_, err := s.Commit(rafttest.Ctx(t), []wire.Part{part})
+			testutil.OK(t, err)
+		})
+		if n != 2 {
+			t.Errorf("got %d collections, want 2", n)
+		}
+	})
+}

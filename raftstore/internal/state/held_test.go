@@ -3,11 +3,12 @@ package state
 import (
 	"fmt"
 	"math"
-	"runtime/metrics"
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/sysmem"
 	"github.com/distcache/distcache/internal/data/keymemory"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
@@ -77,20 +78,14 @@ func TestApplyWaitsSoonerOnAFullNode(t *testing.T) {
 	}
 }
 
-func TestOnlyLargeEntriesOnAFullNodeWaitForTheCollector(t *testing.T) {
-	collections := []metrics.Sample{{Name: "/gc/cycles/forced:gc-cycles"}}
-	for _, c := range []struct {
-		hardLimit int64
-		size      int
-		want      uint64
-	}{{1, largeEntryBytes, 1}, {1, largeEntryBytes / 2, 0}, {1 << 30, largeEntryBytes, 0}} {
-		m := newMachine(t, Options{HardLimit: c.hardLimit})
-		metrics.Read(collections)
-		before := collections[0].Value.Uint64()
-		applyNext(t, m, newestHeader, changeOf(partOf(wire.DoStore, "page", make([]byte, c.size), 0)))
-		metrics.Read(collections)
-		if got := collections[0].Value.Uint64() - before; got != c.want {
-			t.Errorf("%d bytes under a limit of %d: got %d collections, want %d", c.size, c.hardLimit, got, c.want)
+func TestLargeEntriesWaitForTheCollector(t *testing.T) {
+	m := newMachine(t, manualFlush)
+	for size, want := range map[int]int{1000: 0, sysmem.LargeBytes / 2: 1} {
+		got := testutil.Collections(1, func() {
+			applyNext(t, m, newestHeader, changeOf(partOf(wire.DoStore, "page", make([]byte, size), 0)))
+		})
+		if got != want {
+			t.Errorf("%d bytes: got %d collections, want %d", size, got, want)
 		}
 	}
 }

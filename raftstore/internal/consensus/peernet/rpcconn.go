@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/sysmem"
 )
 
 const (
@@ -46,6 +48,8 @@ type rpcConn struct {
 	timed bool // timed is set while a read deadline is active.
 	// piece is how many bytes of the current chunk of a request or snapshot have arrived. A chunk has pieceSize bytes.
 	piece int
+	// unpaced is how many bytes of large requests have arrived since paceDecoder last checked the memory.
+	unpaced int
 	// waited is how long this connection has waited for the current chunk (pieceSize bytes) of an incoming snapshot.
 	waited time.Duration
 	slot   chan struct{} // slot is the semaphore that this connection last acquired to receive a large request.
@@ -82,6 +86,7 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 	bad := c.scan.scan(p[:n])
 	if bad == nil && c.isLarge() {
 		bad = c.acquireSlot()
+		c.paceDecoder(n)
 	}
 	if bad != nil {
 		c.refuse(bad)
@@ -93,6 +98,16 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 // isLarge reports whether the request being read has exceeded smallRPC bytes.
 func (c *rpcConn) isLarge() bool {
 	return !c.scan.between() && !c.scan.inSnapshot() && c.scan.size > smallRPC
+}
+
+// paceDecoder keeps the garbage of Raft's decoder within the memory, after n bytes of a large request have arrived. The
+// decoder copies all that it has of an entry for every 256 KiB, which makes 34 MiB of garbage for an entry of 4 MiB.
+func (c *rpcConn) paceDecoder(n int) {
+	c.unpaced += n
+	if c.unpaced >= sysmem.LargeBytes {
+		c.unpaced = 0
+		sysmem.AwaitCollector(c.scan.size)
+	}
 }
 
 // setDeadline sets a read deadline when a request begins or has progressed, and clears it when the request is complete.

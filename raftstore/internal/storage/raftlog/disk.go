@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/distcache/distcache/internal/base/sysmem"
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
@@ -360,6 +361,7 @@ func (d *disk) readAny(index uint64, e *raft.Log) error {
 	if err := d.withFiles(func(f Files) error { return f.GetLog(index, &found) }); err != nil {
 		return d.unreadable(err, "log entry %d", index)
 	}
+	sysmem.AwaitCollector(len(found.Data)) // Raft reads several entries in a row, and decoding them leaves garbage.
 	extensions, ok := checksum.Cut(found.Extensions, checksumHeader(&found), found.Data)
 	if !ok || found.Index != index {
 		return d.corrupt("log entry %d", index)
