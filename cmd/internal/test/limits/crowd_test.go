@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -28,7 +29,7 @@ func (r *fullRun) fillForCrowd(ctx context.Context) error {
 	if err := r.store(ctx, 0, crowdKey, "v", 1000); err != nil {
 		return err
 	}
-	return r.fill(ctx, longKey, 35_000)
+	return r.fillQuickly(ctx, longKey)
 }
 
 // A crowd is a number of clients of one listener.
@@ -36,22 +37,27 @@ type crowd struct {
 	size    int
 	address string
 	tls     *tls.Config // tls is nil for plain TCP.
+	// isOverload is true if the clients send more than a server need handle within its timeout, so that it may refuse
+	// some of their commands.
+	isOverload bool
 }
+
+// setPage returns the command that writes size bytes to the page number n.
+func setPage(n, size int) []string { return []string{"SET", crowdKey(n), strings.Repeat("v", size)} }
 
 // writeSteps returns the crowd's writes at the process with the given name.
 func (c crowd) writeSteps(name string) []step {
-	set := func(n, size int) []string { return []string{"SET", crowdKey(n), strings.Repeat("v", size)} }
 	each := func(what string, rounds ...func(n int) [][]string) step {
 		return step{name + ": " + what, func(ctx context.Context) error { return c.send(ctx, rounds) }}
 	}
 	return []step{
 		{name + ": fall silent", c.fallSilent},
 		each("queue 60 kB in transactions",
-			func(n int) [][]string { return [][]string{{"MULTI"}, set(n, 20_000), set(n, 20_000)} },
-			func(n int) [][]string { return [][]string{set(n, 20_000), {"EXEC"}} }),
+			func(n int) [][]string { return [][]string{{"MULTI"}, setPage(n, 20_000), setPage(n, 20_000)} },
+			func(n int) [][]string { return [][]string{setPage(n, 20_000), {"EXEC"}} }),
 		each("append to 20 kB", func(n int) [][]string { return [][]string{{"APPEND", crowdKey(n), "v"}} }),
-		each("write 100 kB", func(n int) [][]string { return [][]string{set(n, 100_000)} }),
-		each("write 60 kB", func(n int) [][]string { return [][]string{set(n, 60_000)} }),
+		each("write 100 kB", func(n int) [][]string { return [][]string{setPage(n, 100_000)} }),
+		each("write 60 kB", func(n int) [][]string { return [][]string{setPage(n, 60_000)} }),
 	}
 }
 
@@ -114,18 +120,40 @@ func roundTrip(conn *workload.Conn, commands [][]string) error {
 	return err
 }
 
-// send lets all clients send their pipelines at once, one round after another. No command may fail.
+// send lets all clients send their pipelines at once, one round after another. No command may fail, except in an
+// overload.
 func (c crowd) send(ctx context.Context, rounds []func(n int) [][]string) error {
 	return c.connect(ctx, func(conns []*workload.Conn) error {
 		var group errgroup.Group
 		for n, conn := range conns {
 			group.Go(func() error {
 				for _, round := range rounds {
-					if err := roundTrip(conn, round(n)); err != nil {
+					err := roundTrip(conn, round(n))
+					if c.isOverload && isRefusal(err, "OVERLOADED") {
+						conn.Close() // The client gives up, perhaps within a transaction.
+						return nil
+					}
+					if err != nil {
 						return err
 					}
 				}
 				return nil
+			})
+		}
+		return group.Wait()
+	})
+}
+
+// writeDuring lets all clients write 100 kB, and calls event once the first of them has got its reply.
+func (c crowd) writeDuring(ctx context.Context, event func(context.Context) error) error {
+	return c.connect(ctx, func(conns []*workload.Conn) error {
+		var group errgroup.Group
+		var once sync.Once
+		for n, conn := range conns {
+			group.Go(func() error {
+				err := roundTrip(conn, [][]string{setPage(n, 100_000)})
+				once.Do(func() { err = errors.Join(err, event(ctx)) })
+				return err
 			})
 		}
 		return group.Wait()

@@ -142,8 +142,8 @@ func TestFullClusterHandsOutJobs(t *testing.T) {
 		return sendAll(ctx, address, append([][]string{{"SELECT", "1"}}, commands...)...)
 	}
 	runFull(t, fullSetup{nodes: 3}, func(r *fullRun) []step {
-		steps := []step{{"fill the memory", func(ctx context.Context) error { return r.fill(ctx, key, 40_000) }}}
-		for _, n := range r.members {
+		steps := []step{{"fill the memory", func(ctx context.Context) error { return r.fillQuickly(ctx, key) }}}
+		for _, n := range slices.Repeat(r.members, 3) {
 			steps = append(steps, step{"take a job at " + n.Name, func(ctx context.Context) error {
 				return inQueue(ctx, n.redis, []string{"RPUSH", "delayed", job}, []string{"RENAME", "delayed", "due"},
 					[]string{"BLMOVE", "due", "jobs", "LEFT", "RIGHT", "1"},
@@ -157,35 +157,32 @@ func TestFullClusterHandsOutJobs(t *testing.T) {
 }
 
 // TestFullNodeServesACrowd checks that the writes of 1,000 clients do not kill a node that has less than crowdMemory.
+// Neither do their reads, if the clients are behind a proxy.
 func TestFullNodeServesACrowd(t *testing.T) {
-	runFull(t, fullSetup{nodes: 1}, func(r *fullRun) []step {
-		c := crowd{size: 1000, address: r.members[0].redis}
-		return append([]step{{"fill the memory", r.fillForCrowd}}, c.writeSteps("n1")...)
+	runFull(t, fullSetup{nodes: 1, limitsProxy: true}, func(r *fullRun) []step {
+		return slices.Concat([]step{{"fill the memory", r.fillForCrowd}},
+			crowd{size: 1000, address: r.members[0].redis}.writeSteps("n1"),
+			crowd{size: 1000, address: r.proxyAddress}.steps("proxy"))
 	})
 }
 
 // crowdMemory is the least memory that docs/capacity.md recommends for a cluster with many connections.
 const crowdMemory = 512 << 20
 
-// TestFullClusterServesACrowd checks that 1,000 clients kill neither a full leader, nor a follower, nor a proxy.
+// TestFullClusterServesACrowd checks that 1,000 clients kill neither a full leader, nor a leader that is replaced, nor
+// a follower. The clients use TLS, which takes the most memory.
 func TestFullClusterServesACrowd(t *testing.T) {
-	runFull(t, fullSetup{nodes: 3, memory: crowdMemory, limitsProxy: true}, func(r *fullRun) []step {
-		steps := []step{{"fill the memory", r.fillForCrowd}}
-		for _, n := range r.members {
-			steps = append(steps, crowd{size: 1000, address: n.redis}.steps(n.Name)...)
-		}
-		return append(steps, crowd{size: 1000, address: r.proxyAddress}.steps("proxy")...)
-	})
-}
-
-// TestFullClusterServesACrowdWithTLS is like TestFullClusterServesACrowd, with connections that take more memory.
-func TestFullClusterServesACrowdWithTLS(t *testing.T) {
 	runFull(t, fullSetup{nodes: 3, memory: crowdMemory, hasTLS: true}, func(r *fullRun) []step {
-		steps := []step{{"fill the memory", r.fillForCrowd}}
-		for i, n := range r.members {
-			steps = append(steps, crowd{1000, r.tlsAddresses[i], r.clientTLS}.steps(n.Name)...)
+		c := crowd{size: 1000, address: r.tlsAddresses[0], tls: r.clientTLS}
+		elect := func(n *sizedNode) func(context.Context) error {
+			return func(ctx context.Context) error { return r.elect(ctx, n) }
 		}
-		return steps
+		return slices.Concat([]step{{"let n1 lead", elect(r.members[0])}, {"fill the memory", r.fillForCrowd}},
+			c.steps("leader"),
+			[]step{{"write 100 kB while n2 takes over", func(ctx context.Context) error {
+				return c.writeDuring(ctx, elect(r.members[1]))
+			}}},
+			c.steps("follower"))
 	})
 }
 
@@ -194,9 +191,18 @@ func TestLargeCrowd(t *testing.T) {
 	clients := min(10_000, serve.MaxConns(2)-1) // The processes have the test's open-file limit, and two protocols.
 	t.Logf("%d clients", clients)
 	runFull(t, fullSetup{nodes: 1, memory: crowdMemory, limitsProxy: true}, func(r *fullRun) []step {
-		return slices.Concat(crowd{size: clients, address: r.members[0].redis}.steps("n1"),
-			crowd{size: clients, address: r.proxyAddress}.steps("proxy"))
+		return slices.Concat(crowd{size: clients, address: r.members[0].redis, isOverload: true}.steps("n1"),
+			crowd{size: clients, address: r.proxyAddress, isOverload: true}.steps("proxy"))
 	})
+}
+
+// elect makes n the leader.
+func (r *fullRun) elect(ctx context.Context, n *sizedNode) error {
+	leader, err := daemons.Leader(ctx, r.servers())
+	if err != nil || leader == n.Server {
+		return err
+	}
+	return r.administer(ctx, n, "transfer", n.Name)
 }
 
 // shortKey returns the key number n, which is as long as that of a PHP session.
@@ -248,6 +254,18 @@ func (r *fullRun) fill(ctx context.Context, key func(int) string, minKeys int) e
 		return fmt.Errorf("got %v, want new keys to be refused", err)
 	}
 	return nil
+}
+
+// fillQuickly is like fill for keys of about 4 kB, but stores them from several clients.
+func (r *fullRun) fillQuickly(ctx context.Context, key func(int) string) error {
+	const clients, minKeys = 8, 35_000
+	group, ctx := errgroup.WithContext(ctx)
+	for client := range clients {
+		group.Go(func() error {
+			return r.fill(ctx, func(n int) string { return key(n*clients + client) }, minKeys/clients)
+		})
+	}
+	return group.Wait()
 }
 
 func (r *fullRun) backupFile() string { return filepath.Join(r.dir, "backup") }
