@@ -54,3 +54,16 @@ func TestPagesAreReservedBeforeTheyAreRead(t *testing.T) {
 		t.Errorf("two reads of a page reserve %d bytes", got)
 	}
 }
+
+// TestReadOfAPageUsesThePoolOnlyWithoutAnAllowance uses a pool that has two allowances.
+func TestReadOfAPageUsesThePoolOnlyWithoutAnAllowance(t *testing.T) {
+	e, page := &Engine{seed: maphash.MakeSeed()}, store.Name{Key: "page"}
+	e.noteSize(page, 60_000)
+	pool := budget.NewPool(1 << 20)
+	for i, wantsPool := range []bool{false, false, true} {
+		testutil.OK(t, e.Expect(new(pool.Lease()), page))
+		if usesPool := pool.Used() > 0; usesPool != wantsPool {
+			t.Errorf("after %d reads, %d bytes of the pool are in use", i+1, pool.Used())
+		}
+	}
+}

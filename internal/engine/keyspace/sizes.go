@@ -62,7 +62,14 @@ func (e *Engine) readHint(names []store.Name) (size int) {
 
 // Expect reserves memory in the lease l for reading the record n. It reserves twice the record's last known size, for
 // the value and one copy. Call it before Load. It returns [budget.ErrBusy] if the memory is not available.
-func (e *Engine) Expect(l *budget.Lease, n store.Name) error { return l.Prepare(2 * e.sizeHint(n)) }
+func (e *Engine) Expect(l *budget.Lease, n store.Name) error {
+	size := e.sizeHint(n)
+	// An allowance stands for both copies. Taking them from the pool instead makes a GET of 60 kB about 5% slower.
+	if size <= budget.Small || size <= budget.Allowance && l.TakeAllowance() {
+		return nil
+	}
+	return l.Prepare(2 * size)
+}
 
 // expectRequest updates the memory estimates before the store request r is sent. For a read, it reserves memory in the
 // lease l for the expected value. For a write, it remembers the size of the value for later reads.
