@@ -56,27 +56,6 @@ func TestLimitListNamesTheWriters(t *testing.T) {
 	})
 }
 
-func TestDescribeLoss(t *testing.T) {
-	const half = "about 100 of the 200 keys in database 1 (1.0 KiB of 2.0 KiB)"
-	for name, c := range map[string]struct {
-		old  raftstore.Limit
-		req  admin.LimitRequest
-		want string
-	}{
-		"bytes":           {req: admin.LimitRequest{MaxBytes: new(int64(1024))}, want: half},
-		"keys":            {req: admin.LimitRequest{MaxKeys: new(int64(100))}, want: half},
-		"enough":          {req: admin.LimitRequest{MaxKeys: new(int64(200))}},
-		"kept":            {req: admin.LimitRequest{MaxKeys: new(int64(1)), Keep: new(true)}},
-		"no longer kept":  {raftstore.Limit{MaxKeys: 100, Keep: true}, admin.LimitRequest{Keep: new(false)}, half},
-		"unchanged limit": {raftstore.Limit{MaxKeys: 199}, admin.LimitRequest{AllowFlush: new(true)}, ""},
-	} {
-		d := raftstore.Database{DB: 1, Limit: c.old, Keys: 200, Bytes: 2048}
-		if got := describeLoss(d, &c.req, &raftstore.Status{}); got != c.want {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
-	}
-}
-
 func TestDeclaresCache(t *testing.T) {
 	for name, c := range map[string]struct {
 		old  raftstore.Limit

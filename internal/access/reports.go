@@ -46,7 +46,7 @@ func (t *Accounts) TakeReport(isFirst bool, maxBytes int) (list []Usage) {
 			a.reported.connections = 0
 		}
 		now := reported{Totals{}.plus(a), len(a.clients)}
-		if now == a.reported {
+		if now == a.reported && !a.usesOldPassword() { // The node forgets an old password unless it is repeated.
 			continue
 		}
 		u := a.usage(identity{name: id.name})
@@ -109,6 +109,9 @@ func (c *Client) ReceiveReport(unnamedRequests uint64, list []Usage) {
 		}
 		a := c.setConnections(u.Name, u.Connections)
 		a.requests.Add(u.Requests)
+		if u.OldPassword {
+			c.update(func() { a.noteOldPassword(keepOldConnection) })
+		}
 		for _, db := range u.Databases {
 			a.used.add(use(db))
 		}

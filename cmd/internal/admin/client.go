@@ -219,7 +219,7 @@ func (c *Client) sendChecked(ctx context.Context, method, path string, body io.R
 	if path == statusPath {
 		return nil, other
 	}
-	name, _, _ := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
+	name := strings.ReplaceAll(strings.TrimPrefix(path, "/v1/"), "/", " ")
 	return nil, c.explainUnsupported(ctx, name, other)
 }
 

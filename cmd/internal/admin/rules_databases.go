@@ -36,6 +36,7 @@ func (d RuleDatabase) HasLimit() bool { return d.Limit != raftstore.Limit{} }
 type databaseNode interface {
 	store.Keyspace
 	Databases(context.Context) (raftstore.Databases, error)
+	ChangeLimit(context.Context, uint8, func(*raftstore.Limit)) error
 }
 
 var _ databaseNode = (*raftstore.Store)(nil)

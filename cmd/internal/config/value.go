@@ -130,15 +130,23 @@ func OneOf[T fmt.Stringer](p *T, values ...T) func(string) error {
 
 // Bool adds a boolean flag. It needs no argument, but accepts values such as true, no, on and 0.
 func (s *Set) Bool(p *bool, name, usage string) {
-	s.add(name, usage, "", &value{takes: "true or false", isBool: true, set: setter(p, func(text string) (v, ok bool) {
-		switch strings.ToLower(text) {
-		case "1", "true", "yes", "on":
-			return true, true
-		case "0", "false", "no", "off":
-			return false, true
-		}
-		return false, false
-	})})
+	s.BoolFunc(name, usage, setter(p, ParseBool))
+}
+
+// BoolFunc adds a flag that needs no argument. It calls set with the text after "=", or else with "true".
+func (s *Set) BoolFunc(name, usage string, set func(text string) error) {
+	s.add(name, usage, "", &value{takes: "true or false", isBool: true, set: set})
+}
+
+// ParseBool parses the value of a boolean flag, and reports whether it is valid.
+func ParseBool(text string) (v, ok bool) {
+	switch strings.ToLower(text) {
+	case "1", "true", "yes", "on":
+		return true, true
+	case "0", "false", "no", "off":
+		return false, true
+	}
+	return false, false
 }
 
 // Action adds a boolean flag, such as -check, that makes the tool do something other than its normal work. An action
