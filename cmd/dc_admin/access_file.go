@@ -60,7 +60,7 @@ func readAccessFile(path string) (*admin.ApplyRequest, error) {
 
 func (f *accessFile) read(root *yaml.Node) error {
 	var version int64
-	err := readFields(root, []field{{"version", &version}, {"default", &f.Default},
+	err := readFields(root, []field{{"version", &version}, {"default", f.readDefault},
 		{"applications", entries(f.readApplication)}, {"rules", entries(f.readRule)},
 		{"passwords", entries(f.readPasswordName)}, {"limits", entries(f.readLimit)}})
 	switch {
@@ -72,6 +72,11 @@ func (f *accessFile) read(root *yaml.Node) error {
 		return errors.New(`the file needs the lines "version: 1" and "default: none" (or "default: all")`)
 	}
 	return f.Check()
+}
+
+func (f *accessFile) readDefault(n *yaml.Node) error {
+	f.Default = n.Value
+	return admin.CheckDefault(n.Value)
 }
 
 func (f *accessFile) readApplication(name, n *yaml.Node) error {

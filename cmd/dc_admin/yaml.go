@@ -80,6 +80,10 @@ func explainSyntax(err error, lines []string) error {
 	if !ok || e.Mark.Line == 0 {
 		return err
 	}
+	if i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, "\u00a0") }); i >= 0 {
+		return lineError{i + 1, fmt.Errorf("the line has a non-breaking space, which may explain the error in line "+
+			"%d: %s", e.Mark.Line, e.Message)}
+	}
 	message := e.Message
 	if e.ContextMark.Line != 0 && e.ContextMark.Line != e.Mark.Line {
 		message += fmt.Sprintf(" (%s that starts in line %d)", e.ContextMsg, e.ContextMark.Line)
@@ -154,6 +158,9 @@ func readFields(n *yaml.Node, fields []field) error {
 		typed, _, lacksSpace := strings.Cut(key.Value, ":") // What follows the colon may be a secret.
 		if lacksSpace {
 			return fmt.Errorf("the colon after %.40q needs a space after it", typed)
+		}
+		if _, err := strconv.Atoi(typed); err == nil && n.Style == yaml.FlowStyle {
+			return errors.New("a comma ends a value; write numbers without commas, and lists in brackets")
 		}
 		if nearest := config.Nearest(typed, known); nearest != "" {
 			return fmt.Errorf("unknown key %.40q: did you mean %q?", typed, nearest)

@@ -110,7 +110,7 @@ func (c *Client) ReceiveReport(unnamedRequests uint64, list []Usage) {
 		a := c.setConnections(u.Name, u.Connections)
 		a.requests.Add(u.Requests)
 		if u.OldPassword {
-			c.update(func() { a.noteOldPassword(keepOldConnection) })
+			c.update(func() { a.noteOldPassword(keepOldReport) })
 		}
 		for _, db := range u.Databases {
 			a.used.add(use(db))

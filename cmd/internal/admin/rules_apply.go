@@ -58,8 +58,8 @@ func (req ApplyRequest) String() string {
 
 // Check returns an error if req is invalid, whatever the cluster's state is.
 func (req *ApplyRequest) Check() error {
-	if req.Default != "all" && req.Default != "none" {
-		return fmt.Errorf("the default must be all or none, not %.100q", req.Default)
+	if err := CheckDefault(req.Default); err != nil {
+		return err
 	}
 	if len(req.Rules) == 0 {
 		return errors.New(`there is no application and no rule; to delete all rules, use "dc_admin access reset"`)

@@ -59,10 +59,11 @@ func newPlan(req *ApplyRequest, p *access.Policy, state clusterState) (*plan, er
 
 // editPolicy makes the requested changes in pl.after.
 func (pl *plan) editPolicy() error {
-	rules, passwords := maps.Clone(pl.req.Rules), maps.Clone(pl.req.Passwords)
-	maps.DeleteFunc(passwords, func(_ string, list []string) bool { return len(list) == 0 })
-	if passwords == nil {
-		passwords = make(map[string][]string)
+	rules, passwords := maps.Clone(pl.req.Rules), make(map[string][]string)
+	for name, list := range pl.req.Passwords {
+		if len(list) > 0 {
+			passwords[name] = list
+		}
 	}
 	for _, name := range sortedKeys(pl.before.Rules, pl.before.CountPasswords()) {
 		switch old, hasRule := pl.before.Rules[name]; {
@@ -118,9 +119,9 @@ func (pl *plan) describePolicy() {
 	if pl.before.DefaultNone != pl.after.DefaultNone {
 		pl.changef(defaultName, "set to %s", pl.req.Default)
 	}
-	names := slices.Concat(sortedKeys(pl.before.Rules, pl.after.Rules), slices.Collect(maps.Keys(pl.passwords)))
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	allRules := maps.Clone(pl.after.Rules)
+	maps.Copy(allRules, pl.before.Rules)
+	for _, name := range sortedKeys(allRules, pl.passwords) {
 		old, had := pl.before.Rules[name]
 		switch rule, has := pl.after.Rules[name]; {
 		case has && !had:

@@ -81,7 +81,7 @@ func (pl *plan) checkDatabasesOf(pattern string) {
 		return
 	}
 	for _, db := range gainedDatabases(old, rule).List() {
-		if use := pl.describeUse(db, pattern, rule); use != "" {
+		if use := pl.describeUse(db, rule); use != "" {
 			pl.riskf(pattern, "gains database %d, which %s", db, use)
 		}
 	}
@@ -98,23 +98,23 @@ func (pl *plan) hasKeysOrRules() bool {
 	return len(pl.before.Rules) > 0 || slices.ContainsFunc(pl.databases, hasKeys)
 }
 
-// describeUse says why db, which the given rule for pattern gains, may be somebody else's. It returns "" if db is free.
+// describeUse says why db, which the given rule gains, may be somebody else's. It returns "" if db is free.
 // An empty database is not always free, because a queue is empty most of the time.
-func (pl *plan) describeUse(db int, pattern string, rule access.Rule) string {
-	var uses []string
-	if keys := pl.database(db).Keys; keys > 0 {
-		uses = append(uses, "holds "+countOf(keys, "key"))
-	}
+func (pl *plan) describeUse(db int, rule access.Rule) string {
+	keys := pl.database(db).Keys
 	switch owner := pl.before.Owner(db); {
-	case owner != "" && owner != pattern:
-		uses = append(uses, "belongs to "+owner)
+	case owner != "":
+		return fmt.Sprintf("belongs to %s and holds %s", owner, countOf(keys, "key"))
+	case keys > 0:
+		return fmt.Sprintf("holds %s; if they are a former owner's, first run \"dc_admin flush records -db %d\"",
+			countOf(keys, "key"), db)
 	case !rule.IsApplication(): // The rule may be meant for the listener or the client that uses db.
 	case slices.Contains(pl.memcached, db):
-		uses = append(uses, "belongs to a memcached listener")
+		return "belongs to a memcached listener"
 	case isUsedWithoutRule(pl.before, pl.clients, db):
-		uses = append(uses, "an unrestricted client has used")
+		return "an unrestricted client has used"
 	}
-	return strings.Join(uses, " and ")
+	return ""
 }
 
 // checkPasswords records the risks of the passwords that are removed.
@@ -122,14 +122,16 @@ func (pl *plan) checkPasswords() {
 	counts := pl.before.CountPasswords()
 	for _, name := range slices.Sorted(maps.Keys(pl.passwords)) {
 		change := pl.passwords[name]
-		removesOld := change.Removed > 0 && !change.RemovedMain
-		mayUseRemoved := func(u access.Usage) bool {
-			return u.Name == name && u.Role == access.PasswordRole && (change.RemovedMain || removesOld && u.OldPassword)
+		if change.Removed == 0 {
+			continue
 		}
-		if change.Removed > 0 && change.Removed == counts[name] {
+		mayUseRemoved := func(u access.Usage) bool {
+			return u.Name == name && u.Role == access.PasswordRole && (change.RemovedMain || u.OldPassword)
+		}
+		if change.Removed == counts[name] {
 			pl.riskf(name, "loses all its current passwords, so its clients are locked out")
 		} else if slices.ContainsFunc(pl.clients, mayUseRemoved) {
-			pl.riskf(name, "loses a password that its clients may still use")
+			pl.riskf(name, "loses a password that its clients may still use, or have just used")
 		}
 	}
 }
