@@ -53,7 +53,8 @@ func (c *call) printApplied(result *admin.Applied) error {
 		fmt.Fprintln(&text, sanitize(change))
 	}
 	if len(result.Unlisted) > 0 {
-		fmt.Fprintf(&text, "Not in the file, and left as they are: %s.\n", sanitize(strings.Join(result.Unlisted, ", ")))
+		names := sanitize(strings.Join(result.Unlisted, ", "))
+		fmt.Fprintf(&text, "Not in the file, and left as they are: %s.\n", names)
 	}
 	switch {
 	case !result.Changed:

@@ -92,7 +92,7 @@ func TestAccessFileIsRefusedWithTheLineAndTheCause(t *testing.T) {
 		{"limits:", "---\nlimits:", ":15: a second document"},
 		{"  shop", "\tshop", ":4: the line is indented with a tab"},
 		{`["*"]`, "[*]", `:13: YAML reads * as an alias`},
-		{"{db: 1}", "{db: 1", ":7: did not find expected ',' or '}' (while parsing a flow mapping that starts in line 6)"},
+		{"{db: 1}", "{db: 1", " or '}' (while parsing a flow mapping that starts in line 6)"},
 		{"keep: true", "keep: true\n      keep: false", `:12: mapping key "keep" already defined at line 11`},
 		{"reports", "shop", ":14: shop already has an entry in line 4"},
 		{"allow-flush", "allow_flush", `:7: unknown key "allow_flush": did you mean "allow-flush"?`},

@@ -65,7 +65,7 @@ func (f *accessFile) read(root *yaml.Node) error {
 		{"passwords", entries(f.readPasswordName)}, {"limits", entries(f.readLimit)}})
 	switch {
 	case version > accessFileVersion: // This explains any unknown key.
-		return fmt.Errorf("the file has version %d, but this dc_admin reads only version %d", version, accessFileVersion)
+		return fmt.Errorf("the file has version %d, but this dc_admin reads only %d", version, accessFileVersion)
 	case err != nil:
 		return err
 	case version == 0 || f.Default == "":

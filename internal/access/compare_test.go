@@ -15,7 +15,8 @@ func TestCovers(t *testing.T) {
 		{Rule{Read: Grant{Sessions: true}}, Rule{}},
 		{Rule{Read: Grant{Tickets: []string{"web"}}}, Rule{}},
 		{Rule{Write: Grant{Databases: []int{1, 2}}}, Rule{Write: Grant{Databases: []int{2}}}},
-		{writer, Rule{Write: Grant{Sessions: true, Databases: []int{1}, Channels: []string{"ab"}, Tickets: grant.Tickets}}},
+		{writer, Rule{Write: Grant{Sessions: true, Databases: []int{1}, Channels: []string{"ab"},
+			Tickets: grant.Tickets}}},
 	} {
 		if !c.wide.Covers(c.narrow) || c.narrow.Covers(c.wide) {
 			t.Errorf("%q must cover %q, and not the reverse", c.wide.Flags(), c.narrow.Flags())

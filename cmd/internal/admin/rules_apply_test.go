@@ -107,7 +107,8 @@ func TestApplyPrunes(t *testing.T) {
 		s.wantRefusal(req, "blog: gains database 4")
 		req.ConfirmAll = true
 		s.apply(req)
-		wantEqual(t, s.Policy().Handovers(earlier.Value, []int{1, 4}), []access.Handover{{Databases: []int{4}, To: "blog"}})
+		wantEqual(t, s.Policy().Handovers(earlier.Value, []int{1, 4}),
+			[]access.Handover{{Databases: []int{4}, To: "blog"}})
 	})
 }
 
@@ -160,7 +161,8 @@ func TestApplyRemovesALimitThatHasTwoRecords(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startSite(t, 1)
 		s.BeforeCommit = func() error { // This is what a concurrent "dc_admin limit" commits.
-			_, err := s.Leader().Commit(s.Context(), []wire.Part{{Do: wire.DoStore, Key: dblimit.Limit{MaxKeys: 1}.Key(2)}})
+			key := dblimit.Limit{MaxKeys: 1}.Key(2)
+			_, err := s.Leader().Commit(s.Context(), []wire.Part{{Do: wire.DoStore, Key: key}})
 			return err
 		}
 		req := applying("shop")

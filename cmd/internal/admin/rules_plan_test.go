@@ -91,7 +91,7 @@ func TestApplyRisks(t *testing.T) {
 		"wiki: gains database 20, which holds 1 key; if they are a former owner's")
 	check("an idle queue", func(in input) { in.Rules["tool"] = access.Rule{Read: writing(6).Write} },
 		"tool: gains database 6, which belongs to blog")
-	check("a memcached database", func(in input) { in.Rules["wiki"], in.memcached = application(10, 11, 12), []int{11} },
+	check("memcached", func(in input) { in.Rules["wiki"], in.memcached = application(10, 11, 12), []int{11} },
 		"wiki: gains database 11, which belongs to a memcached")
 	check("a memcached listener's rule", func(in input) { in.Rules["local"], in.memcached = writing(11), []int{11} })
 	check("an unrestricted client's database", func(in input) {
