@@ -13,10 +13,20 @@ import (
 )
 
 func main() {
-	if os.Getenv("GOMAXPROCS") == "" {
+	if !hasMaxProcsSetting() {
 		runtime.GOMAXPROCS(defaultMaxProcs(runtime.GOMAXPROCS(0)))
 	}
 	os.Exit(daemon.Main(program, run))
+}
+
+func hasMaxProcsSetting() bool { return os.Getenv("GOMAXPROCS") != "" }
+
+// useAllCPUs undoes the limit of defaultMaxProcs. It is for a proxy with -redis-auth, which serves the applications of
+// many machines. With a single CPU, one application's script would delay all others.
+func useAllCPUs() {
+	if !hasMaxProcsSetting() {
+		runtime.SetDefaultGOMAXPROCS()
+	}
 }
 
 // defaultMaxProcs returns the GOMAXPROCS value for a machine with the given number of CPUs: a quarter of them, from 1
