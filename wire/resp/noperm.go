@@ -1,7 +1,9 @@
 package resp
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,12 +26,15 @@ func quoteChannel(channel string) string {
 }
 
 // noAccess returns the reply to a client that is refused the described thing, such as "this command". The reply lists
-// the client's databases, because the usual mistake is a URL without a number. A proxy knows them only for a client
-// with a password.
-func (cc *clientConn) noAccess(refused string) reply.Static {
+// the client's databases. A proxy knows them only for a client with a password. inDatabase0 says whether the refused
+// command has used database 0 by default, because the usual mistake is a URL without a number.
+func (cc *clientConn) noAccess(refused string, inDatabase0 bool) reply.Static {
 	text := "the cluster's access rules do not allow " + refused
 	if rights := cc.rights(); !rights.Unrestricted() && rights.HasAny() {
 		text += "; this client " + describeDatabases(rights)
+		if inDatabase0 && rights.Readable() != 0 && !rights.Readable().Has(0) {
+			text += " (a URL without a number selects database 0)"
+		}
 	}
 	return reply.CodedError("NOPERM", text+"; the log of the node or proxy says what the client lacks")
 }
@@ -51,14 +56,7 @@ func describeDatabases(rights *access.Rights) string {
 	if len(readOnly) > 0 {
 		parts = append(parts, "may read "+listDatabases(readOnly))
 	}
-	switch text := strings.Join(parts, " and "); {
-	case text == "":
-		return "has no database"
-	case rights.MayUseDatabase(0, access.Read):
-		return text
-	default:
-		return text + " (a URL without a number selects database 0)"
-	}
+	return cmp.Or(strings.Join(parts, " and "), "has no database")
 }
 
 func listDatabases(numbers []string) string {
@@ -72,15 +70,39 @@ func listDatabases(numbers []string) string {
 func (c *call) noAccess() reply.Static {
 	switch {
 	case c.refusedChannel != "":
-		return c.client.noAccess(c.refusedChannel)
+		return c.client.noAccess(c.refusedChannel, false)
 	case c.isPublish(): // A node has refused this proxy.
-		return c.client.noAccess(quoteChannel(string(c.Args[1])))
+		return c.client.noAccess(quoteChannel(string(c.Args[1])), false)
+	case c.changesFunctions():
+		return c.client.noAccess(functionChange, false)
+	case c.scriptSelects():
+		return c.client.noAccess(thisCommand+", whose script changes the database with SELECT", false)
 	}
-	return c.client.noAccess(thisCommand)
+	return c.client.noAccess(thisCommand, c.wait.db == 0)
 }
 
-// thisCommand is the argument of clientConn.noAccess for a refusal that concerns no channel.
-const thisCommand = "this command"
+// changesFunctions reports whether c, or a command of its transaction, loads or deletes function libraries.
+func (c *call) changesFunctions() bool {
+	return slices.ContainsFunc(c.steps(), func(st step) bool {
+		return st.Writes && strings.HasPrefix(st.Name, "function|")
+	})
+}
+
+// scriptSelects reports whether c is a script that has called SELECT.
+func (c *call) scriptSelects() bool {
+	for nested := range c.results {
+		if nested.Name == "select" && c.command.runsScript() {
+			return true
+		}
+	}
+	return false
+}
+
+// These are the arguments of clientConn.noAccess for the refusals that concern no channel.
+const (
+	thisCommand    = "this command"
+	functionChange = "loading or deleting functions, which all applications share: ask the operator to do that"
+)
 
 // A refusedName is the error wire.Denied for a subscription to a channel or pattern.
 type refusedName string

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/access"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testsite"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -36,6 +35,7 @@ func TestSlowLogShowsKeysOnlyToTheirReaders(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := testsite.StartWithRules(t, 1)
 		s.Direct("root").Connect("CONFIG SET slowlog-log-slower-than 0")
+		s.Allow("blog*", ruleWith(3, 4))
 		blog := s.Direct("blog").Connect("SELECT 3", "HLEN "+secret)
 		if log := blog.Do("SLOWLOG GET"); !strings.Contains(log, secret+" (db 3)") {
 			t.Errorf("the blog does not see its own key in %s", log)
@@ -43,7 +43,7 @@ func TestSlowLogShowsKeysOnlyToTheirReaders(t *testing.T) {
 		if info := blog.Do("CLIENT INFO"); !strings.Contains(info, " access-name=blog") {
 			t.Errorf("CLIENT INFO is %s", info)
 		}
-		s.Allow("blog*", access.Rule{Write: access.Grant{Databases: []int{4}}})
+		s.Allow("blog*", ruleWith(4))
 		if log := s.Direct("blog").Connect().Do("SLOWLOG GET"); !strings.Contains(log, "HLEN") ||
 			strings.Contains(log, secret) {
 			t.Errorf("after it has lost the database, the blog sees %s", log)
