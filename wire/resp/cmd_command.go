@@ -134,9 +134,9 @@ var commandsByKeyFlags = map[string]string{
 		"zlexcount zmscore zrandmember zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex " +
 		"zrevrangebyscore zrevrank zscan zscore zunion",
 	"RO access,OW update": "copy sort",
-	"RM delete":           "del unlink",
+	"RM delete":           "del delifeq unlink",
 	"OW insert":           "msetnx setnx",
-	"OW update":           "dc.set mset psetex restore restore-asking set setex",
+	"OW update":           "dc.set mset msetex psetex restore restore-asking set setex",
 	"OW update,RO access": "bitop sdiffstore sunionstore zdiffstore zinterstore zrangestore zunionstore",
 	"RW access":           "pfcount",
 	"RW insert": "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create " +
@@ -147,7 +147,7 @@ var commandsByKeyFlags = map[string]string{
 		"zremrangebyrank zremrangebyscore",
 	"RW access update": "bitfield decr decrby eval evalsha fcall getex getset hincrby hincrbyfloat incr incrby " +
 		"incrbyfloat move setbit zincrby",
-	"RW access delete": "blmpop blpop brpop bzmpop bzpopmax bzpopmin getdel lmpop lpop rpop " +
+	"RW access delete": "blmpop blpop brpop bzmpop bzpopmax bzpopmin getdel hgetdel lmpop lpop rpop " +
 		"spop zmpop zpopmax zpopmin",
 	"RW update,RO access":        "sinterstore",
 	"RW access insert,RO access": "pfmerge",

@@ -76,13 +76,14 @@ Any command or subcommand that is not on this page gets an "unknown command" or 
 has the command, the error code is UNSUPPORTED. This includes the geospatial commands.
 
 %s%s
+%s
 ## Recognized but refused
 
 The server knows these commands, but always replies with an error.
 
 | Command | Reason |
 |---|---|
-%s`, updateCommandLine, total, redisversion.Default, &sections, clientFlagsSection, &refused)
+%s`, updateCommandLine, total, redisversion.Default, &sections, clientFlagsSection, readySection, &refused)
 }
 
 // clientFlagsSection describes the commands that no version of Redis documents.
@@ -94,6 +95,11 @@ const clientFlagsSection = "## memcached's client flags\n\n" +
 	"| `DC.FLAGS key` | Returns the flags of a string, 0 for any other type, and null for a missing key. | `GET` |\n" +
 	"| `DC.SET key ttl value flags` | Replaces the key with a string that has these flags. `ttl` is in milliseconds, " +
 	"and 0 means no expiry. The keyspace notification is `restore`. | `RESTORE` |\n"
+
+// readySection describes DC.READY.
+const readySection = "## Health checks\n\n" +
+	"`DC.READY` needs no password. It replies `+STATE ready`, or `+STATE unready` whenever `PING` would fail with " +
+	"`-LOADING`.\nIt is for [HAProxy](../applications.md#survive-the-loss-of-a-proxys-machine).\n"
 
 // withSubcommands returns the commands and their subcommands, sorted by name. It omits commands such as CONFIG that
 // cannot be called without a subcommand.

@@ -12,10 +12,10 @@ var Earlier = strings.Fields(`
 	geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
 	migrate swapdb`)
 
-// Later lists the data commands that Redis 7.2 to 8.8 and Valkey up to 9.1 have added.
+// Later lists the missing data commands that Redis 7.2 to 8.8 and Valkey up to 9.1 have added.
 var Later = strings.Fields(`
-	delex delifeq digest increx msetex
-	hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
+	delex digest increx
+	hexpire hexpireat hexpiretime hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
 	xackdel xcfgset xdelex xidmprecord xnack
 	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
 	arscan arseek arset

@@ -412,8 +412,8 @@ const (
 	maxScanBytes    = 4 << 20
 )
 
-// scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [MATCH pattern] [COUNT count]". For
-// a flat collection, it ignores COUNT and returns all matches at once, as Redis does for small collections.
+// scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [option ...]".
+// For a flat collection, it ignores COUNT and returns all matches at once, as Redis does for small collections.
 func (c *Call) scanCollection(kind wire.Type) error {
 	cursor, err := strconv.ParseUint(string(c.Args[2]), 10, 64)
 	if err != nil {
@@ -451,7 +451,7 @@ func (c *Call) scanCollection(kind wire.Type) error {
 	}
 	c.Array(2)
 	c.Text(strconv.FormatUint(next, 10))
-	if kind == wire.TypeSet {
+	if kind == wire.TypeSet || o.noValues {
 		c.elements(kind, all, false, false)
 		return nil
 	}

@@ -23,12 +23,14 @@ func hashCommands() []*Spec {
 		{Name: "hexists", Arity: 3, Keys: OneKey, Do: on(wire.TypeHash, (*Call).has)},
 		{Name: "hrandfield", Arity: -2, Keys: OneKey, Amplifies: true,
 			Do: func(c *Call) error { return c.random(wire.TypeHash, "WITHVALUES") }},
-		{Name: "hscan", Arity: -3, Keys: OneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeHash) }},
+		{Name: "hscan", Arity: -3, Keys: OneKey, LaterOption: "NOVALUES",
+			Do: func(c *Call) error { return c.scanCollection(wire.TypeHash) }},
 
 		{Name: "hset", Arity: -4, Keys: OneKey, Writes: true, Do: (*Call).hset},
 		{Name: "hmset", Arity: -4, Keys: OneKey, Writes: true, Do: (*Call).hset},
 		{Name: "hsetnx", Arity: 4, Keys: OneKey, Writes: true, Do: on(wire.TypeHash, (*Call).hsetNX)},
 		{Name: "hdel", Arity: -3, Keys: OneKey, Writes: true, Frees: true, Do: on(wire.TypeHash, (*Call).remove)},
+		{Name: "hgetdel", Arity: -5, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).hgetDel},
 		{Name: "hincrby", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).hincrBy},
 		{Name: "hincrbyfloat", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).hincrByFloat},
 	}
@@ -104,6 +106,36 @@ func (c *Call) hsetNX(h *openCollection) error {
 	}
 	s.Has, s.Value = true, c.Args[3]
 	return c.storeCollection(h, slots.Value(), notify.HSet)
+}
+
+// hgetDel executes HGETDEL key FIELDS numfields field [field ...]. Like Valkey, it does not check the word FIELDS.
+func (c *Call) hgetDel() error {
+	fields := c.Args[4:]
+	switch n, isNumber := ParseInt(c.Args[3]); {
+	case !isNumber:
+		return reply.NotInteger
+	case n != int64(len(fields)):
+		return reply.Error("numfields should be greater than 0 and match the provided number of fields")
+	}
+	h, err := c.open(c.Args[1], wire.TypeHash)
+	if err != nil {
+		return err
+	}
+	slots, err := c.slots(h, fields)
+	if err != nil {
+		return err
+	}
+	c.Array(len(fields))
+	deletes := false
+	for _, s := range slots.Each {
+		c.appendLookup(h, s.Element, s.Has)
+		deletes = deletes || s.Has
+		s.Has = false
+	}
+	if !deletes {
+		return nil
+	}
+	return c.storeCollection(h, slots.Value(), notify.HDel)
 }
 
 func (c *Call) hincrBy() error {

@@ -2,6 +2,10 @@ package command
 
 import "github.com/distcache/distcache/wire/store"
 
+// Revision numbers the set of data commands and options. Raise it when the set grows. The leader then declines a
+// forwarded command that may need more than it knows, instead of replying with a syntax error; see wire/resp/forward.go.
+const Revision = 1
+
 // A Spec describes a Redis command or subcommand. The server uses it to check the number of arguments, to prefetch the
 // keys, and to reply to COMMAND.
 type Spec struct {
@@ -22,6 +26,9 @@ type Spec struct {
 	// ACL lists extra ACL categories of the command, separated by spaces. Categories that follow from the command's
 	// data type or other fields, such as "hash" and "blocking", are added automatically.
 	ACL string
+
+	// LaterOption is the option, if any, that the command has gained since [Revision] 0.
+	LaterOption string
 
 	MetaOnly       bool // whether the command needs only the metadata of its keys, not the values
 	UndeclaredKeys bool // whether the command reads keys that its arguments do not name, as SORT does
