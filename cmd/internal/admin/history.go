@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/tick"
@@ -62,6 +63,9 @@ type clusterSample struct {
 type recorder struct {
 	mu      sync.Mutex
 	samples []clusterSample
+
+	refusals       refusalTotal  // Only Server.sample uses refusals.
+	memoryRefusals atomic.Uint64 // the latest result of refusals.update
 }
 
 // RecordHistory periodically samples the statistics of all members for GET /v1/history. It runs until ctx is done.
@@ -87,6 +91,7 @@ func (s *Server) sample(ctx context.Context) clusterSample {
 	} else {
 		members = s.pages.complete(members)
 	}
+	s.recorder.memoryRefusals.Store(s.recorder.refusals.update(members, s.node.Status().Uptime))
 	sample := clusterSample{members: map[string][]float64{}, store: sampleStore(s.node, members)}
 	for _, m := range members {
 		if m.Recent == nil {

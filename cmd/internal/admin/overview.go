@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -29,6 +30,10 @@ type Overview struct {
 	Databases raftstore.Databases `json:"databases,omitempty"`
 	// Usage says how full the whole store is.
 	Usage *Usage `json:"usage,omitempty"`
+	// Writers maps the number of each database to the patterns of the access rules that list it for writing.
+	Writers map[int][]string `json:"writers,omitempty"`
+	// MemoryRefusals is the number of writes that any leader has refused for lack of memory since this node started.
+	MemoryRefusals uint64 `json:"memory_refusals,omitempty"`
 }
 
 // These are the thresholds at which a member's statistics count as a performance problem.
@@ -248,5 +253,25 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	// Read the status again: the leader may have changed while Members blocked.
-	respond(w, Summarize(s.node.Status(), s.pages.complete(members)))
+	o := Summarize(s.node.Status(), s.pages.complete(members))
+	o.Writers, o.MemoryRefusals = s.writers(), s.recorder.memoryRefusals.Load()
+	respond(w, o)
+}
+
+// writers returns Overview.Writers. It needs no leader. It returns nil if the rules are unreadable, which the log says.
+func (s *Server) writers() map[int][]string {
+	if s.guard == nil {
+		return nil
+	}
+	p, err := s.guard.LocalPolicy()
+	if err != nil {
+		return nil
+	}
+	writers := make(map[int][]string)
+	for _, pattern := range slices.Sorted(maps.Keys(p.Rules)) {
+		for _, db := range p.Rules[pattern].Writable().List() {
+			writers[db] = append(writers[db], pattern)
+		}
+	}
+	return writers
 }

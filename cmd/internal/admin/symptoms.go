@@ -77,5 +77,13 @@ func (f *FailureRecorder) Record(t *symptom.Tracker, r *loadstats.Recent) {
 	f.unrecorded += r.Failed - r.Refused
 	failed := max(0, math.Round(f.unrecorded))
 	f.unrecorded -= failed
-	t.Add(symptom.Symptom{Cause: symptom.FailingRequests}, uint64(failed))
+	t.Add(symptom.Symptom{Cause: symptom.FailingRequests, Failure: MainFailure(r)}, uint64(failed))
+}
+
+// MainFailure returns the cause of most of the failures in r, apart from refused requests.
+func MainFailure(r *loadstats.Recent) symptom.Failure {
+	if 2*r.Full > r.Failed-r.Refused {
+		return symptom.StoreFull
+	}
+	return symptom.NoResponse
 }

@@ -17,15 +17,22 @@ func (s *Servers) collect(out metrics.Out) {
 			"Redis, memcached and stunnel requests, by protocol, command and status.", float64(n),
 			"protocol", protocol, "command", command, "status", metrics.Status(status))
 	}
+	countFull := func(protocol string, n uint64) {
+		out.Counter("frontend_requests_full_total",
+			"Redis and memcached commands that failed because the cluster or their database was full.",
+			float64(n), "protocol", protocol)
+	}
 	if s.memcached != nil {
 		stats := s.memcached.Stats()
 		out.Listener("frontend_", &stats.ConnStats, "protocol", "memcached")
 		stats.Each(func(c string, status wire.Status, n uint64) { count("memcached", c, status, n) })
+		countFull("memcached", stats.Full)
 	}
 	if s.redis != nil {
 		stats := s.redis.Stats()
 		out.Listener("frontend_", &stats.ConnStats, "protocol", "redis")
 		stats.Each(func(c string, status wire.Status, n uint64) { count("redis", c, status, n) })
+		countFull("redis", stats.Full)
 		stats.EachRefusal(func(code string, n uint64) {
 			out.Counter("frontend_refusals_total",
 				"Error replies that Redis itself would not give, such as for an exceeded limit, by error code.",

@@ -142,6 +142,7 @@ type sample struct {
 type tally struct {
 	all, hits, misses, failed float64
 	refused                   float64 // not included in failed
+	full                      float64 // a part of failed
 	took                      histogram
 	connections               int64
 }
@@ -199,6 +200,9 @@ func (s *sample) add(name string, m *dto.Metric) {
 		}
 	case "requests_full_total":
 		protocol().failed += m.GetCounter().GetValue()
+		protocol().full += m.GetCounter().GetValue()
+	case "frontend_requests_full_total":
+		protocol().full += m.GetCounter().GetValue()
 	case "requests_refused_total":
 		protocol().refused += m.GetCounter().GetValue()
 	case "request_duration_seconds", "frontend_request_duration_seconds":
@@ -270,6 +274,7 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 	r = loadstats.Recent{
 		Requests:   all.since(&allBefore, seconds),
 		Refused:    roundTo3Digits((all.refused - allBefore.refused) / seconds),
+		Full:       roundTo3Digits((all.full - allBefore.full) / seconds),
 		LogSync:    s.logSync.since(&before.logSync).mean(),
 		Flush:      s.flush.since(&before.flush).mean(),
 		Round:      max(s.round.since(&before.round).mean(), s.writes(before).Majority),
@@ -337,6 +342,7 @@ func (t *tally) merge(other *tally) {
 	t.misses += other.misses
 	t.failed += other.failed
 	t.refused += other.refused
+	t.full += other.full
 	t.connections += other.connections
 	t.took.merge(&other.took)
 }

@@ -1,5 +1,7 @@
 package dblimit
 
+import "fmt"
+
 // These are the ways to raise a limit of the cluster, as [Database.Evicting] and [Database.Refusing] give them.
 const (
 	RaiseSessions = "raise -sessions on every node"
@@ -20,3 +22,9 @@ func DescribeDiskLimit(hasLimit bool) string {
 // MemoryFlushRemedy follows the advice to run "dc_admin limit DB -allow-flush". A server with -memory has no limits per
 // database, and a proxy cannot always tell such a server from a node, so the advice covers both.
 const MemoryFlushRemedy = " (if dc_server runs with -memory, start it and its proxies with -allow-flush instead)"
+
+// LowerLimitRemedy follows the way to raise a limit of the cluster in [Database.Evicting], if the database db still has
+// keys.
+func LowerLimitRemedy(db uint8) string {
+	return fmt.Sprint(", or, if the database is a cache, give it a lower limit with dc_admin limit ", db)
+}

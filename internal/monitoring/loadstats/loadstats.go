@@ -21,6 +21,8 @@ type Recent struct {
 
 	// Refused is the part of Failed that was refused because of a limit, a setting or a missing feature.
 	Refused float64 `json:"refusals_per_second,omitempty"`
+	// Full is the part of Failed for which the cluster or a database had no room.
+	Full float64 `json:"full_per_second,omitempty"`
 
 	// LogSync, Flush and Round are average durations, in seconds:
 	//   - LogSync is the time to append entries to the Raft log and fsync it.

@@ -12,6 +12,7 @@ import (
 const (
 	maxReported    = 4096     // maxReported limits the symptoms that a server keeps from all reports together.
 	maxCAName      = 64       // maxCAName limits the length of a reported Symptom.CA.
+	maxFailure     = 16       // maxFailure limits the length of a reported Symptom.Failure.
 	maxPerReport   = 16       // maxPerReport limits the symptoms in one report.
 	maxReportBytes = 12 << 10 // maxReportBytes is more than maxPerReport valid symptoms need.
 )
@@ -98,5 +99,6 @@ func (s Symptom) isReportable() bool {
 		return false
 	}
 	hasValidProtocol := s.Protocol == "" || slices.Contains(Protocols, s.Protocol)
-	return hasValidProtocol && commandPattern.MatchString(s.Command) && clientPattern.MatchString(s.Client)
+	return hasValidProtocol && len(s.Failure) <= maxFailure && commandPattern.MatchString(s.Command) &&
+		clientPattern.MatchString(s.Client)
 }

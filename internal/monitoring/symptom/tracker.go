@@ -156,6 +156,7 @@ func compare(a, b Symptom) int {
 		cmp.Compare(a.Protocol, b.Protocol),
 		cmp.Compare(a.Command, b.Command),
 		cmp.Compare(a.DB, b.DB),
+		cmp.Compare(a.Failure, b.Failure),
 		cmp.Compare(a.Client, b.Client),
 		cmp.Compare(a.CA, b.CA),
 		cmp.Compare(a.Detail, b.Detail))

@@ -173,8 +173,27 @@ function policyOf(d, usage) {
 	return d.max_keys || d.max_bytes || usage?.max_items || usage?.max_bytes ? "evict" : "refuse";
 }
 
+// writers maps the number of each database to the patterns of the access rules that may write it.
+let writers = {};
+const maxNamedWriters = 2;
+
+/**
+ * withWriters returns the number db, followed by the names of the database's applications, as in "26 (shop)".
+ * @type {(db: number | string) => string}
+ */
+function withWriters(db) {
+	const all = writers[db] ?? [], more = all.length > maxNamedWriters ? ", …" : "";
+	return all.length ? `${db} (${all.slice(0, maxNamedWriters).join(", ")}${more})` : String(db);
+}
+
+/**
+ * nameDatabases adds the names of their applications to the databases that a sentence mentions.
+ * @type {(text: string) => string}
+ */
+const nameDatabases = text => text.replace(/\b(database) (\d+)\b/gi, (_, noun, db) => `${noun} ${withWriters(db)}`);
+
 const databases = [
-	["Database", d => d.db],
+	["Database", d => withWriters(d.db), "wider"],
 	["Keys", d => d.keys === undefined ? "" : countOf(d.keys, d.max_keys), "wider"],
 	["Size", d => d.bytes === undefined ? "" : bytesOf(d.bytes, d.max_bytes), "wider"],
 	["Policy", d => d.policy],
@@ -184,13 +203,10 @@ const databases = [
 
 /**
  * memoryRefusalRows returns a row of the table "Databases" for the writes that were refused for lack of memory, if any.
- * Only the leader counts those, and not per database.
- * @type {(members: {key_memory_refused?: number}[]) => object[]}
+ * They are not counted per database.
+ * @type {(refused?: number) => object[]}
  */
-function memoryRefusalRows(members) {
-	const refused = sum(members.map(m => m.key_memory_refused ?? 0));
-	return refused ? [{db: "any", policy: "refuse when memory is full", refused}] : [];
-}
+const memoryRefusalRows = refused => refused ? [{db: "any", policy: "refuse when memory is full", refused}] : [];
 
 /**
  * Usage and Database are parts of /v1/overview.
@@ -229,19 +245,53 @@ function storeGauge(name, amount, used, limit) {
 }
 
 /**
- * memoryGauges returns the row for the memory that the keys take, or no row if no member has a limit on it. Like the
- * node's warning, the row describes the fullest member.
- * @type {(members: {key_memory_bytes?: number, key_memory_bytes_limit?: number, key_memory_full?: boolean}[]) =>
- *     Gauge[]}
+ * A KeyMemory describes the memory that the keys take. db is the database that takes the most, and is refused first.
+ * @typedef {{used: number, limit: number, full: number, isRefusing: boolean, db?: number, dbBytes: number}} KeyMemory
  */
-function memoryGauges(members) {
+
+/**
+ * keyMemoryOf returns the keys' memory. Like the node's warning, it describes the member that refuses keys, or else the
+ * fullest member.
+ * @type {(members: {key_memory_bytes?: number, key_memory_bytes_limit?: number, key_memory_full?: boolean,
+ *     key_memory_db?: number, key_memory_db_bytes?: number}[]) => KeyMemory}
+ */
+function keyMemoryOf(members) {
 	const fullness = m => fraction(m.key_memory_bytes ?? 0, m.key_memory_bytes_limit);
-	const [fullest] = members.filter(m => m.key_memory_bytes_limit).sort((a, b) => fullness(b) - fullness(a));
-	if (!fullest) return [];
-	const amount = bytesOf(fullest.key_memory_bytes, fullest.key_memory_bytes_limit);
-	const gauge = {name: "Key memory", amount, full: fullness(fullest)};
-	if (members.some(m => m.key_memory_full)) return [{...gauge, state: "refusing keys", level: "problem"}];
-	return [gauge.full >= nearlyFull ? {...gauge, ...fullnessWarning(gauge.full)} : gauge];
+	const m = members.find(m => m.key_memory_full) ?? members.toSorted((a, b) => fullness(b) - fullness(a))[0] ?? {};
+	return {
+		used: m.key_memory_bytes ?? 0, limit: m.key_memory_bytes_limit ?? 0, full: fullness(m),
+		isRefusing: !!m.key_memory_full,
+		db: m.key_memory_db_bytes ? m.key_memory_db ?? 0 : undefined, dbBytes: m.key_memory_db_bytes ?? 0,
+	};
+}
+
+/**
+ * memoryGauges returns the row for the memory that the keys take, or no row if there is no limit on it.
+ * @type {(memory: KeyMemory) => Gauge[]}
+ */
+function memoryGauges({used, limit, full, isRefusing}) {
+	if (!limit) return [];
+	const gauge = {name: "Key memory", amount: bytesOf(used, limit), full};
+	if (isRefusing) return [{...gauge, state: "refusing keys", level: "problem"}];
+	return [full >= nearlyFull ? {...gauge, ...fullnessWarning(full)} : gauge];
+}
+
+/**
+ * isRefusedFirst reports whether memory is short, and database d takes the most of it.
+ * @type {(d: Database, memory: KeyMemory) => boolean}
+ */
+const isRefusedFirst = (d, memory) => d.db === memory.db && (memory.isRefusing || memory.full >= nearlyFull);
+
+/**
+ * refusedFirstGauge returns the row for the database d that fills the memory. Its bar shows its share of that memory.
+ * @type {(d: Database, memory: KeyMemory) => Gauge}
+ */
+function refusedFirstGauge(d, memory) {
+	const gauge = {name: "Database " + withWriters(d.db), amount: `of the key memory; ${exact(d.keys)} keys`,
+		full: fraction(memory.dbBytes, memory.limit)};
+	if (memory.isRefusing) return {...gauge, state: "refusing keys", level: "problem"};
+	if (d.refusing) return {...gauge, state: "refusing writes", level: "problem"};
+	return {...gauge, state: "fills the memory", level: "warning"};
 }
 
 /**
@@ -264,9 +314,10 @@ function databaseGauge(d, usage) {
 	const share = Math.max(fraction(d.keys, usage.max_items), fraction(d.bytes, usage.max_bytes));
 	const full = Math.max(d.full, share);
 	const hasLimit = d.max_keys || d.max_bytes || usage.max_items || usage.max_bytes;
-	const gauge = {name: "Database " + d.db, amount: databaseAmount(d, full), full: hasLimit ? full : undefined};
+	const gauge = {name: "Database " + withWriters(d.db), amount: databaseAmount(d, full),
+		full: hasLimit ? full : undefined};
 	if (d.refusing) return {...gauge, state: "refusing writes", level: "problem"};
-	if (d.evicting) return {...gauge, state: "evicting", level: "warning"};
+	if (d.evicting) return {...gauge, state: "lost keys", level: "warning"};
 	if (d.keep) return {...gauge, ...d.full > nearlyFull ? fullnessWarning(d.full) : {state: "never evicts"}};
 	if (d.spared > nearlyFull) return {...gauge, ...fullnessWarning(full)};
 	// A cache that fills its own limit works as the operator has asked, so its state has no severity. The state must
@@ -289,57 +340,60 @@ function drawGauge({name, amount, full, state = "", level = ""}) {
 
 /**
  * storeGauges returns the rows for the whole store.
- * @type {(usage: Usage, members: object[]) => Gauge[]}
+ * @type {(usage: Usage, memory: KeyMemory) => Gauge[]}
  */
-function storeGauges(usage, members) {
+function storeGauges(usage, memory) {
 	const items = usage.keys + usage.tls_sessions;
 	const included = usage.tls_sessions ? ` (TLS sessions: ${exact(usage.tls_sessions)})` : "";
 	return [
 		storeGauge("All keys", countOf(items, usage.max_items) + included, items, usage.max_items),
 		storeGauge("Total size", bytesOf(usage.bytes, usage.max_bytes), usage.bytes, usage.max_bytes),
-		...memoryGauges(members),
+		...memoryGauges(memory),
 	];
 }
 
 const maxDatabaseBars = 16; // as many as fit on a laptop's first screen
 
 /**
- * urgentGauges returns the rows of at most maxDatabaseBars databases, in the order of list. It prefers those with a
- * severity, then the fullest, and then the largest.
- * @type {(list: Database[], usage: Usage) => Gauge[]}
+ * urgentGauges returns the rows of at most maxDatabaseBars databases. It prefers those with a severity, then the
+ * fullest, and then the largest. The database that fills the memory comes first, then those that refuse writes, and
+ * then the others in the order of list.
+ * @type {(list: Database[], usage: Usage, memory: KeyMemory) => Gauge[]}
  */
-function urgentGauges(list, usage) {
+function urgentGauges(list, usage, memory) {
 	const urgency = gauge => ["warning", "problem"].indexOf(gauge.level);
-	const gauges = list.map(d => ({...databaseGauge(d, usage), bytes: d.bytes}));
+	const first = list.filter(d => isRefusedFirst(d, memory)).map(d => refusedFirstGauge(d, memory));
+	const gauges = list.filter(d => !isRefusedFirst(d, memory))
+		.map(d => ({...databaseGauge(d, usage), bytes: d.bytes}));
 	const ranked = [...gauges].sort((a, b) =>
 		urgency(b) - urgency(a) || (b.full ?? 0) - (a.full ?? 0) || b.bytes - a.bytes);
-	return gauges.filter(gauge => ranked.indexOf(gauge) < maxDatabaseBars);
+	const shown = gauges.filter(gauge => first.length + ranked.indexOf(gauge) < maxDatabaseBars);
+	return [...first, ...shown.toSorted((a, b) => (b.level === "problem") - (a.level === "problem"))];
 }
 
 /**
  * showCapacity draws the bars of the store and of its databases.
- * @type {(store: Gauge[], usage: Usage, list: Database[]) => void}
+ * @type {(store: Gauge[], usage: Usage, list: Database[], memory: KeyMemory) => void}
  */
-function showCapacity(store, usage, list) {
+function showCapacity(store, usage, list, memory) {
 	byId("capacity-section").hidden = false;
-	const databaseRows = urgentGauges(list, usage).map(drawGauge);
+	const databaseRows = urgentGauges(list, usage, memory).map(drawGauge);
 	databaseRows[0]?.classList.add("first-database");
 	update(byId("capacity"), ...store.map(drawGauge), ...databaseRows);
 	byId("all-databases").hidden = databaseRows.length === list.length;
 	update(byId("all-databases"), `These are the ${maxDatabaseBars} fullest of ${list.length} databases. Show all.`);
 }
 
+/** @type {(memory: KeyMemory) => string} */
+const holderClause = memory => memory.db === undefined ? "" : `, and database ${memory.db} holds the most`;
+
 /**
  * refusalNotices returns the headline's sentences about writes that memory or a limit refuses.
- * @type {(list: Database[], members: {key_memory_full?: boolean, key_memory_db?: number,
- *     key_memory_db_bytes?: number}[]) => string[]}
+ * @type {(list: Database[], memory: KeyMemory) => string[]}
  */
-function refusalNotices(list, members) {
-	const notices = [], full = members.find(m => m.key_memory_full), refusing = list.filter(d => d.refusing);
-	if (full) {
-		const holder = full.key_memory_db_bytes ? `, and database ${full.key_memory_db ?? 0} holds the most` : "";
-		notices.push(`Memory is full${holder}. New keys are refused.`);
-	}
+function refusalNotices(list, memory) {
+	const notices = [], refusing = list.filter(d => d.refusing);
+	if (memory.isRefusing) notices.push(`Memory is full${holderClause(memory)}. New keys are refused.`);
 	if (refusing.length > 1) notices.push(`${refusing.length} databases refuse writes.`);
 	if (refusing.length === 1) notices.push(`Database ${refusing[0].db} refuses writes.`);
 	return notices;
@@ -378,13 +432,16 @@ function problemNotices(problems, headlineSoFar) {
 
 /**
  * describeState returns the headline for the overview o: whether the service works, and what is wrong.
- * @type {(o: {summary: string, databases?: Database[], members?: object[]}, problems: Problem[]) => string}
+ * @type {(o: {summary: string, databases?: Database[]}, problems: Problem[], memory: KeyMemory) => string}
  */
-function describeState(o, problems) {
+function describeState(o, problems, memory) {
 	if (worstSeverity(problems) === "warning") {
-		return o.summary + (problems.length === 1 ? " There is 1 warning." : ` There are ${problems.length} warnings.`);
+		const isShort = memory.full >= nearlyFull;
+		const shortage = isShort ? ` Memory is ${percent(memory.full)} full${holderClause(memory)}.` : "";
+		const total = problems.length === 1 ? " There is 1 warning." : ` There are ${problems.length} warnings.`;
+		return o.summary + shortage + total;
 	}
-	const start = [o.summary, ...refusalNotices(o.databases ?? [], o.members ?? [])].join(" ");
+	const start = [o.summary, ...refusalNotices(o.databases ?? [], memory)].join(" ");
 	return [start, ...problemNotices(problems, start)].join(" ");
 }
 
@@ -436,7 +493,7 @@ function headline(summary, level) {
 const maxListedProblems = 8; // Further problems are folded away, so that the nodes stay in sight.
 
 function showProblems(problems) {
-	const line = p => (p.warning ? "Warning: " : "") + (p.node ? p.node + ": " : "") + p.text;
+	const line = p => (p.warning ? "Warning: " : "") + (p.node ? p.node + ": " : "") + nameDatabases(p.text);
 	const items = problems.length ? problems.map(p => make("li", line(p), {class: severity(p)})) :
 		[make("li", "No problems found.")];
 	update(byId("problems-title"), problems.length > 1 ? `Problems (${problems.length})` : "Problems");
@@ -453,15 +510,17 @@ let lastProblems = [];
 function show(o) {
 	document.body.classList.remove("stale");
 	pageName = "distcache " + (o.servers ? "proxy" : o.node);
-	const store = o.servers ? [] : storeGauges(o.usage, o.members);
+	writers = o.writers ?? {};
+	const memory = keyMemoryOf(o.members ?? []);
+	const store = o.servers ? [] : storeGauges(o.usage, memory);
 	const problems = [...o.problems, ...store.filter(g => g.warning).map(g => ({text: g.warning, warning: true}))];
-	headline(describeState(o, problems), worstSeverity(problems));
+	headline(nameDatabases(describeState(o, problems, memory)), worstSeverity(problems));
 	showProblems(problems);
 	lastProblems = problems;
 	if (o.servers) {
 		showProxy(o);
 	} else {
-		showCapacity(store, o.usage, o.databases ?? []);
+		showCapacity(store, o.usage, o.databases ?? [], memory);
 		showCluster(o);
 	}
 }
@@ -501,7 +560,7 @@ function showCluster(o) {
 	update(byId("databases-since"),
 		`Evictions and refused writes are counted since ${o.node} started, ${span(1000 * uptime)} ago.`);
 	const rows = (o.databases ?? []).map(d => ({...d, policy: policyOf(d, o.usage)}));
-	draw(byId("databases"), [...memoryRefusalRows(o.members), ...rows], databases);
+	draw(byId("databases"), [...memoryRefusalRows(o.memory_refusals), ...rows], databases);
 	showSlowest(o.slowest);
 }
 

@@ -21,6 +21,9 @@ import (
 type stagedPage struct {
 	*browser
 	overview atomic.Pointer[admin.Overview]
+	// stage copies these fields into the overview.
+	writers        map[int][]string
+	memoryRefusals uint64
 }
 
 func newStagedPage(t *testing.T) *stagedPage {
@@ -50,7 +53,9 @@ func (p *stagedPage) stage(databases raftstore.Databases, change func(i int, m *
 		change(i, &members[i])
 	}
 	status := raftstore.Status{Node: "n1", Leader: "n1", Role: raftstore.RoleLeader, Databases: &databases}
-	p.overview.Store(new(admin.Summarize(status, members)))
+	o := admin.Summarize(status, members)
+	o.Writers, o.MemoryRefusals = p.writers, p.memoryRefusals
+	p.overview.Store(&o)
 }
 
 func TestRedHeadlineSaysWhatIsWrong(t *testing.T) {
@@ -117,8 +122,8 @@ func TestPageStaysReadableWithManyDatabases(t *testing.T) {
 	}
 	list[63].Refusing = "it is kept, and has reached its own limit of 1000 keys"
 	p.stage(list, func(int, *raftstore.Member) {})
-	p.waitForText("#capacity", `Database 1 90 % .* nearly full Database 2 100 % [^D]*iB full Database 47 .* `+
-		`Database 59 .* Database 63 100 % .* refusing writes$`)
+	p.waitForText("#capacity", `Database 63 100 % .* refusing writes Database 1 90 % .* nearly full `+
+		`Database 2 100 % [^D]*iB full Database 47 .* Database 59 [^D]*$`)
 	p.waitForText("#all-databases", "16 fullest of 64 databases")
 	if got := p.eval(`document.querySelectorAll("#databases tbody tr").length`); got != fmt.Sprint(count) {
 		t.Errorf("the table has %s databases", got)
@@ -127,7 +132,7 @@ func TestPageStaysReadableWithManyDatabases(t *testing.T) {
 	p.checkFirstScreen()
 
 	for db := range list {
-		list[db].Evicting = "the cluster reached its limit of 1 GiB"
+		list[db].Evicting = fmt.Sprint("the cluster reached its limit of ", db, " GiB")
 	}
 	p.stage(list, func(int, *raftstore.Member) {})
 	p.waitForText("#more-problems-title", `^\d\d more$`)
@@ -141,4 +146,29 @@ func TestPageStaysReadableWithManyDatabases(t *testing.T) {
 	if strings.Contains(text, "fullest") || strings.Contains(text, "0 more") {
 		t.Errorf("the page still offers more: %s", text)
 	}
+}
+
+func TestPageNamesTheApplicationThatFillsTheMemory(t *testing.T) {
+	p := newStagedPage(t)
+	p.writers, p.memoryRefusals = map[int][]string{2: {"app1"}, 26: {"app9"}}, 1234
+	list := raftstore.Databases{{DB: 26, Keys: 5000, Bytes: 1 << 20}}
+	for db := range uint8(20) {
+		list = append(list, raftstore.Database{DB: db, Limit: raftstore.Limit{MaxKeys: 10}, Evicting: "no memory"})
+	}
+	stageAt := func(percent int64) {
+		p.stage(list, func(i int, m *raftstore.Member) {
+			m.KeyMemory, m.KeyMemoryLimit, m.KeyMemoryFull = percent<<20, 100<<20, i == 0 && percent >= 100
+			m.KeyMemoryDB, m.KeyMemoryDBBytes = 26, 70<<20
+		})
+	}
+	stageAt(84)
+	p.waitForText("#headline", `Memory is 84 % full, and database 26 \(app9\) holds the most\. There are 2 warnings`)
+	p.waitForText(".first-database.warning", `^Database 26 \(app9\) 70 % .* fills the memory$`)
+	stageAt(100)
+	p.waitForText("#headline", `Memory is full, and database 26 \(app9\) holds the most`)
+	p.waitForText(".first-database.problem", `^Database 26 \(app9\) 70 % .* refusing keys$`)
+	p.waitForText("#problems", `database 26 \(app9\) takes the most`)
+	p.waitForText("#capacity", `Database 2 \(app1\) 0 %`)
+	p.waitForText("#databases", `any .* 1,234 26 \(app9\)`)
+	p.checkFirstScreen()
 }
