@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/internal/test/testutil"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -52,8 +55,44 @@ func TestOutageIsRemembered(t *testing.T) {
 		testutil.Eventually(t, "the outage is over", func() bool {
 			return !slices.ContainsFunc(overview().Problems, admin.FailsCheck)
 		})
-		if got := overview().Problems; len(got) != 1 || got[0].Kind != "failed-requests" {
+		if got := overview().Problems; len(got) != 1 || got[0].Kind != "failed-requests" ||
+			!strings.Contains(got[0].Text, "because the cluster did not respond") {
 			t.Errorf("the problems are %+v", got)
 		}
 	})
+}
+
+// A fullStore refuses every write of a record.
+type fullStore struct{ store.Records }
+
+func (fullStore) Put(context.Context, []byte, wire.Record, wire.Condition) (uint64, error) {
+	return 0, store.ErrFull
+}
+
+func TestProxySaysThatTheClusterIsFull(t *testing.T) {
+	for _, c := range []struct{ flag, protocol, request, reply string }{
+		{"-redis", "Redis", "SET k v\r\n", "-OOM"},
+		{"-memcached", "memcached", "set k 0 0 1\r\nv\r\n", "SERVER_ERROR"},
+	} {
+		testutil.RunBubble(t, c.protocol, func(t *testing.T) {
+			dir := testutil.ShortDir(t)
+			server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
+			memory := store.NewMemory(0)
+			defer memory.Close()
+			serve(t, server, fullStore{memory})
+			p := startReady(t, "-server", "UNIX:"+server, c.flag, "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
+			for range 20 {
+				wantReply(t, connect(t, p, "tcp", "listening for clients of "+c.protocol), c.request, c.reply)
+			}
+			testutil.Until(t, func() error {
+				var got admin.Proxy
+				getJSON(t, socket, "/v1/overview", &got)
+				text := fmt.Sprint(got.Problems)
+				if !strings.Contains(text, "a database is full") || !strings.Contains(text, "a database was full") {
+					return fmt.Errorf("the problems are %s", text)
+				}
+				return nil
+			})
+		})
+	}
 }

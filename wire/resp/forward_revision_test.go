@@ -5,8 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/engine/serve"
 	"github.com/distcache/distcache/internal/routing/forward"
+	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // parseStep returns the command whose words are in line.
@@ -54,4 +57,29 @@ func TestResultCarriesScriptTime(t *testing.T) {
 			t.Errorf("revision %d: the sender got a script time of %v, want %v", revision, atSender.scriptTime, want)
 		}
 	}
+}
+
+func TestEncodingEndsWithTheRevision(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		s, err := New(Config{Store: m})
+		testutil.OK(t, err)
+		defer s.Close()
+		for line, want := range map[string]int{"SET k v XX": 0, "SET k v IFEQ w": command.Revision} {
+			c := &call{s: s, client: &clientConn{s: s, conn: new(serve.Conn)}, Settings: &s.dataSettings}
+			st := parseStep(t, line)
+			c.setCommand(st.tableRow, st.args)
+			encoded, _ := c.Encode(false)
+			r := forward.NewReader(encoded)
+			readSenderState(r)
+			r.Len(0) // no watched keys
+			r.Bool()
+			r.Len(1)
+			readStep(r)
+			if got := readRevision(r); got != want || !r.Done() || len(describeForwarded(encoded)) != 1 {
+				t.Errorf("%s is encoded as %q, with revision %d", line, encoded, got)
+			}
+		}
+	})
 }

@@ -101,7 +101,7 @@ func (c *call) scriptSelects() bool {
 // These are the arguments of clientConn.noAccess for the refusals that concern no channel.
 const (
 	thisCommand    = "this command"
-	functionChange = "loading or deleting functions, which all applications share: ask the operator to do that"
+	functionChange = "loading or deleting functions, which all applications share: the operator does that at a node"
 )
 
 // A refusedName is the error wire.Denied for a subscription to a channel or pattern.

@@ -261,7 +261,7 @@ func TestPagesAgreeAfterARestart(t *testing.T) {
 	p.ensureRunning(t)
 	for i, name := range []string{"5-restarted", "5-other"} {
 		p.open(p.pages[i])
-		p.waitForText("#capacity", "Database 1 .* evicts at its limit Database 2 .* evicting$")
+		p.waitForText("#capacity", "Database 1 .* evicts at its limit Database 2 .* lost keys$")
 		p.waitForText("#problems", "keys were evicted from database 2")
 		p.waitForText("#databases-section", fmt.Sprintf(`counted since %s started, \d+ (s|min) ago`, p.nodes[i].Name))
 		p.checkLayout(name)
