@@ -37,8 +37,8 @@ type crowd struct {
 	size    int
 	address string
 	tls     *tls.Config // tls is nil for plain TCP.
-	// isOverload is true if the clients send more than a server need handle within its timeout, so that it may refuse
-	// some of their commands.
+	// isOverload is true if the clients send more than a server need handle within its timeout, so that some of
+	// their commands may be refused or time out. Such a crowd leaves out the steps that a smaller crowd tests as well.
 	isOverload bool
 }
 
@@ -50,15 +50,18 @@ func (c crowd) writeSteps(name string) []step {
 	each := func(what string, rounds ...func(n int) [][]string) step {
 		return step{name + ": " + what, func(ctx context.Context) error { return c.send(ctx, rounds) }}
 	}
-	return []step{
+	steps := []step{
 		{name + ": fall silent", c.fallSilent},
 		each("queue 60 kB in transactions",
 			func(n int) [][]string { return [][]string{{"MULTI"}, setPage(n, 20_000), setPage(n, 20_000)} },
 			func(n int) [][]string { return [][]string{setPage(n, 20_000), {"EXEC"}} }),
-		each("append to 20 kB", func(n int) [][]string { return [][]string{{"APPEND", crowdKey(n), "v"}} }),
-		each("write 100 kB", func(n int) [][]string { return [][]string{setPage(n, 100_000)} }),
-		each("write 60 kB", func(n int) [][]string { return [][]string{setPage(n, 60_000)} }),
 	}
+	if !c.isOverload {
+		steps = append(steps,
+			each("append to 20 kB", func(n int) [][]string { return [][]string{{"APPEND", crowdKey(n), "v"}} }),
+			each("write 100 kB", func(n int) [][]string { return [][]string{setPage(n, 100_000)} }))
+	}
+	return append(steps, each("write 60 kB", func(n int) [][]string { return [][]string{setPage(n, 60_000)} }))
 }
 
 // steps is like writeSteps, but the crowd then reads its pages too.
@@ -129,7 +132,7 @@ func (c crowd) send(ctx context.Context, rounds []func(n int) [][]string) error 
 			group.Go(func() error {
 				for _, round := range rounds {
 					err := roundTrip(conn, round(n))
-					if c.isOverload && isRefusal(err, "OVERLOADED") {
+					if c.isOverload && isRefusal(err, "OVERLOADED", "UNAVAILABLE", "INDOUBT") {
 						conn.Close() // The client gives up, perhaps within a transaction.
 						return nil
 					}
