@@ -10,7 +10,7 @@ import (
 // Backpressure from the garbage collector
 //
 // A large value is copied many times on its way through a node: a job of 4 MiB leaves over 100 MiB of garbage within
-// milliseconds. Go's collector runs concurrently, and stops slowing down the program once it takes half of the CPU
+// a second. Go's collector runs concurrently, and stops slowing down the program once it takes half of the CPU
 // time. So the garbage can kill a process whose live data fit its memory. Code that copies large values therefore
 // calls AwaitCollector between its steps.
 

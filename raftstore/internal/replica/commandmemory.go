@@ -21,6 +21,7 @@ import (
 //  4. Both always get budget.MinSize. So a full node still takes a command of 4 MiB, or a transaction of twice that.
 //  5. That is more than a full node can spare for concurrent commands, so a full follower forwards few large writes at
 //     a time; see admitForward in package raftstore.
+//  6. These limits count live data. For the garbage that large values leave, see sysmem.AwaitCollector.
 
 // transitBytes is the memory for the copies of a transaction's pieces on their way through the Raft log.
 const transitBytes = 16 << 20
