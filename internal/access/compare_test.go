@@ -2,6 +2,7 @@ package access
 
 import (
 	"maps"
+	"reflect"
 	"testing"
 )
 
@@ -37,5 +38,16 @@ func TestPasswordsThatStayKeepTheirDigests(t *testing.T) {
 	want := map[string]PasswordChange{"a": {Added: 1, Removed: 1}, "b": {Removed: 1, RemovedMain: true, Promoted: true}}
 	if got := p.PasswordChanges(earlier); !maps.Equal(got, want) {
 		t.Errorf("got the changes %+v, want %+v", got, want)
+	}
+}
+
+func TestHandoversOfEdit(t *testing.T) {
+	earlier := &Policy{Rules: map[string]Rule{"web-*": ApplicationRule([]int{1, 2})}}
+	earlier.succeed(new(Policy))
+	p := earlier.Clone()
+	p.Rules = map[string]Rule{"web-1": ApplicationRule([]int{1}), "blog": ApplicationRule([]int{2})}
+	want := []Handover{{Databases: []int{2}, From: "web-*", To: "blog"}} // web-1 continues the tenure of web-*.
+	if got := p.HandoversOfEdit(earlier); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

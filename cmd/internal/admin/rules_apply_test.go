@@ -119,6 +119,8 @@ func TestApplyRotatesAPasswordBehindAProxy(t *testing.T) {
 		s.apply(req)
 		proxy := s.AuthProxy("proxy1")
 		worker := s.login(proxy, "shop", 1)
+		s.login(s.Direct("", s.Followers()[0]), "shop", 1).Must("QUIT") // Both nodes then list the name.
+		s.login(s.Direct("", s.Leader()), "shop", 1).Must("QUIT")
 		newPassword := passwordOf("tomorrow")
 		begin := func() {
 			req.Passwords["shop"] = []string{newPassword, passwordOf("shop")}
@@ -128,7 +130,9 @@ func TestApplyRotatesAPasswordBehindAProxy(t *testing.T) {
 		begin()
 		synctest.Sleep(5 * time.Second)
 		worker.Must("SET a b")
-		s.wantRefusal(req, "shop: loses a password")
+		for _, s.client = range []*admin.Client{s.client, s.Admin(s.Leader())} { // The proxy reports to only one node.
+			s.wantRefusal(req, "shop: loses a password")
+		}
 		worker.Must("AUTH " + newPassword)
 		synctest.Sleep(5 * time.Second)
 		wantEqual(t, s.apply(req).Changes, []string{"shop: removed 1 password"})
