@@ -9,12 +9,15 @@ import (
 	"github.com/distcache/distcache/wire/resp"
 )
 
-// keyExamples holds the arguments for the commands whose keys or key flags depend on a keyword.
+// keyExamples holds the arguments for the commands whose keys or key flags depend on a keyword, or that
+// accept more arguments than in Redis 7.0.
 var keyExamples = map[string][]string{
 	"set":        {"k v", "k v GET"},
 	"bitfield":   {"k GET u8 0", "k SET u8 0 1", "k INCRBY u8 0 1"},
 	"sort":       {"k", "k STORE destination"},
 	"xread":      {"STREAMS a b 0 0"},
+	"zrank":      {"k member"},
+	"zrevrank":   {"k member"},
 	"xreadgroup": {"GROUP g c STREAMS a b 0 0"},
 }
 

@@ -310,7 +310,7 @@ func TestPageShowsTheMemoryForKeys(t *testing.T) {
 	})
 	p.open(p.pages[0])
 	testutil.OK(t, p.fill(0, fit*85/100))
-	p.waitForText("#capacity .warning", `^Key memory 8\d % .* nearly full$`)
+	p.waitForText("#capacity .warning", `^Key memory 8\d % .* nearly full Database 0 8\d % .* fills the memory$`)
 	p.waitForText("#problems .warning", `8\d% of the keys that fit in memory`)
 	p.checkLayout("8-memory-warning")
 	if err := p.fill(1, fit); err == nil || !strings.Contains(err.Error(), "OOM") {
