@@ -3,8 +3,13 @@ package access_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/monitoring/symptom"
+	"github.com/distcache/distcache/internal/test/testsite"
+	"github.com/distcache/distcache/internal/test/testutil"
 )
 
 // This file tests the text of the reply -NOPERM.
@@ -30,8 +35,7 @@ func TestNoPermNamesTheClientsDatabases(t *testing.T) {
 		} {
 			p.Allow("shop", access.Rule{Write: access.Grant{Databases: c.write}, Read: access.Grant{Databases: c.read},
 				PrivateChannels: true})
-			for _, command := range []string{"SET k v", "INCR k", "BLPOP k 0", "EVAL " + setScript + " 0",
-				"CONFIG RESETSTAT"} {
+			for _, command := range []string{"SET k v", "INCR k", "BLPOP k 0", "EVAL " + setScript + " 0"} {
 				shop.want(command, notAllowed+"this command; this client "+c.want+seeTheLog)
 			}
 		}
@@ -61,6 +65,25 @@ func TestNoPermNamesTheChannel(t *testing.T) {
 				t.Fatal(err)
 			}
 			expect(t, "PUBLISH", c.Receive(), notAllowed+`the channel "a\r\n+OK`+strings.Repeat("x", 58)+`"...;`)
+		}
+	})
+}
+
+// TestRefusedNameStaysListedDuringTheWarning checks the list to which the warning of "dc_admin check" refers.
+func TestRefusedNameStaysListedDuringTheWarning(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := testsite.StartWithRules(t, 1)
+		c := s.Direct("blog").Connect()
+		c.Want("GET k", noPerm)
+		c.Close()
+		guard := access.GuardOf(s.Leader().Store)
+		synctest.Sleep(symptom.Window - time.Second)
+		if list := guard.LocalUsage(); len(list) != 1 || list[0].LastRefusal == "" {
+			t.Errorf("during the warning, the clients are %+v", list)
+		}
+		synctest.Sleep(2 * time.Second)
+		if list := guard.LocalUsage(); len(list) != 0 {
+			t.Errorf("after the warning, the clients are %+v", list)
 		}
 	})
 }

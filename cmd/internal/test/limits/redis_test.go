@@ -36,6 +36,8 @@ getset STRING BIG
 setex,psetex OWN 100000 BIG
 mset 32000*k%,v
 msetnx 1000*OWN%,v
+msetex 1000 1000*OWN%,v NX EX 100000
+delifeq STRING BIG
 setrange OWN 4190000 x
 ! incr,decr STRING
 ! incrby,decrby,incrbyfloat STRING 1
@@ -51,7 +53,7 @@ pfmerge OWN 1000*k%
 wait 1 0
 waitaof 1 1 0
 memory|stats,memory|purge,memory|doctor,memory|malloc-stats,lastsave,lolwut
-slowlog|get,slowlog|len,slowlog|reset,latency|latest,module|list
+slowlog|get,slowlog|len,slowlog|reset,latency|latest,module|list,dc.ready
 ! command|list FILTERBY PATTERN BIG
 sentinel|myid
 ! sentinel|masters
@@ -77,6 +79,7 @@ scan 0 COUNT 1000000
 randomkey,dbsize,info,time,role,reset,quit,unwatch,command,command|count,command|list,config|resetstat
 hget,hstrlen,hexists HASH 00000001
 hmget,hdel HASH 65000*%
+hgetdel HASH FIELDS 65000 65000*%
 hgetall,hkeys,hvals,hlen HASH
 hrandfield HASH -900000 WITHVALUES
 hscan HASH 0
