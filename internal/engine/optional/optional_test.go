@@ -55,11 +55,12 @@ var keptByWrapper = map[string]bool{
 	"Databases": true,
 
 	// Requests would bypass the wrapper.
-	"Async":     false,
-	"Sequencer": false,
-	"Batcher":   false,
-	"Sender":    false,
-	"Node":      false,
+	"Async":          false,
+	"Sequencer":      false,
+	"Batcher":        false,
+	"TakesRequestDB": false,
+	"Sender":         false,
+	"Node":           false,
 
 	"Registrar":   false, // The wrapper's additional writes would share one request ID.
 	"Witness":     false, // The wrapper's additional reads would share one proof.
@@ -80,7 +81,7 @@ func TestWrapper(t *testing.T) {
 				t.Errorf("decide whether a wrapper keeps %s, and add it to keptByWrapper", field.Name)
 				continue
 			}
-			has := func(s backend) bool { return !reflect.ValueOf(optional.Of(s)).FieldByName(field.Name).IsNil() }
+			has := func(s backend) bool { return !reflect.ValueOf(optional.Of(s)).FieldByName(field.Name).IsZero() }
 			tested := false
 			for _, b := range backends {
 				if !has(b) {
