@@ -61,7 +61,7 @@ func TestPageShowsCapacity(t *testing.T) {
 			`\[\] All keys 4 % 4\d of 1,000`,
 			`\[\] Database 1 100 % 10 of 10 keys, .* evicts at its limit`,
 			`\[warning\] Database 2 90 % 9 of 10 keys, .* nearly full`,
-			`\[problem\] Database 15 100 % 10 of 10 keys, .* refusing writes`,
+			`\[problem first-database\] Database 15 100 % 10 of 10 keys, .* refusing writes`,
 			`Keys .* keys 4\d`,
 			`Evictions and refusals per second .* evicted \d`,
 		} {

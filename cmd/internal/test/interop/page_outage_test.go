@@ -144,8 +144,9 @@ func TestPageGoesOnlyToANodeThatResponds(t *testing.T) {
 	if p.url != p.pages[0] {
 		t.Fatalf("the page has left for %s", p.url)
 	}
-	if got := p.eval(`getComputedStyle(document.getElementById("leader")).opacity`); got == "1" {
-		t.Error("the stale page names the leader undimmed")
+	const look = `(s => s.filter + " " + s.opacity)(getComputedStyle(document.getElementById("leader")))`
+	if got := p.eval(look); got != "grayscale(1) 1" { // Transparency would cost contrast.
+		t.Errorf("the stale page names the leader with the filter and opacity %s", got)
 	}
 	p.waitForText("#problems", "^No response from this node")
 	p.checkLayout("1-waiting")

@@ -170,5 +170,5 @@ func TestPageNamesTheApplicationThatFillsTheMemory(t *testing.T) {
 	p.waitForText("#problems", `database 26 \(app9\) takes the most`)
 	p.waitForText("#capacity", `Database 2 \(app1\) 0 %`)
 	p.waitForText("#databases", `any .* 1,234 26 \(app9\)`)
-	p.checkFirstScreen()
+	p.checkLayout("9-applications")
 }
