@@ -3,7 +3,8 @@ package command
 import "github.com/distcache/distcache/wire/store"
 
 // Revision numbers the set of data commands and options. Raise it when the set grows. The leader then declines a
-// forwarded command that may need more than it knows, instead of replying with a syntax error; see wire/resp/forward.go.
+// forwarded command that may need more than it knows, instead of replying with a syntax error.
+// See wire/resp/forward.go.
 const Revision = 1
 
 // A Spec describes a Redis command or subcommand. The server uses it to check the number of arguments, to prefetch the
