@@ -341,7 +341,7 @@ func checkOnlyCachesGiveWay(t *testing.T, holdsLevel bool) {
 		if got := s.Status(); got.KeyMemory > got.KeyMemoryLimit*(keymemory.TightPercent+1)/100 {
 			t.Errorf("the keys take %d of %d bytes", got.KeyMemory, got.KeyMemoryLimit)
 		}
-		if got := database(follower.Store, cache).Evicting; !strings.Contains(got, "memory is nearly full") {
+		if got := database(follower.Store, cache).Evicting; !strings.Contains(got, "memory was nearly full") {
 			t.Errorf("the cause of the evictions is %q", got)
 		}
 		redis := rafttest.DialRedis(t, follower.Store)
