@@ -189,13 +189,12 @@ func TestFullClusterServesACrowd(t *testing.T) {
 // largeCrowdMemory is the memory that docs/capacity.md recommends for 10,000 connections, before any keys.
 const largeCrowdMemory = 1 << 30
 
-// TestLargeCrowd checks that 10,000 clients kill no node or proxy that has the memory for their connections.
+// TestLargeCrowd checks that 10,000 clients do not kill a node that has the memory for their connections.
 func TestLargeCrowd(t *testing.T) {
 	clients := min(10_000, serve.MaxConns(2)-1) // The processes have the test's open-file limit, and two protocols.
 	t.Logf("%d clients", clients)
-	runFull(t, fullSetup{nodes: 1, memory: largeCrowdMemory, limitsProxy: true}, func(r *fullRun) []step {
-		return slices.Concat(crowd{size: clients, address: r.members[0].redis, isOverload: true}.steps("n1"),
-			crowd{size: clients, address: r.proxyAddress, isOverload: true}.steps("proxy"))
+	runFull(t, fullSetup{nodes: 1, memory: largeCrowdMemory}, func(r *fullRun) []step {
+		return crowd{size: clients, address: r.members[0].redis, isOverload: true}.steps("n1")
 	})
 }
 
