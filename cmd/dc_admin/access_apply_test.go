@@ -148,7 +148,8 @@ func TestAccessExport(t *testing.T) {
 			"allow team-* -db 4-6 -private-channels", "password team-a DIR/team.pw", "allow null -all",
 			"allow 007 -all=false", "allow wiki -db 7-9 -private-channels -channels news:", "block thief",
 			"allow * -serves b,a,b -read-channels * -tickets web -read-sessions", "default none")
-		s.Allow("odd", access.Rule{Write: access.Grant{Databases: []int{11, 10}, Channels: []string{"a, \"b\"\n“é"}}})
+		s.Allow("odd", access.Rule{Write: access.Grant{Databases: []int{11, 10},
+			Channels: []string{"a, \"b\"\n“é"}}})
 		s.Limit(0, raftstore.Limit{MaxBytes: 1000})
 		s.Limit(6, raftstore.Limit{MaxKeys: 5, Keep: true})
 		s.want("export", 0, "this cluster blocks thief")

@@ -111,7 +111,8 @@ func TestCheckedReadsMergeAcrossDatabases(t *testing.T) {
 		for application := range databases {
 			for owner, db := range databases {
 				loads.Go(func() {
-					r, err := e.Load(t.Context(), node.AccessGuard().Relayed(application, "client"), store.Name{DB: db, Key: "k"})
+					client := node.AccessGuard().Relayed(application, "client")
+					r, err := e.Load(t.Context(), client, store.Name{DB: db, Key: "k"})
 					isOwn := owner == application
 					if isOwn && string(r.Value) != owner || !isOwn && (err != wire.Denied || r.Value != nil) {
 						t.Errorf("%s in the database of %s: got %q, %v", application, owner, r.Value, err)

@@ -13,8 +13,8 @@ import (
 const clientName = "bench"
 
 // setRules gives the cluster the given number of access rules, as "dc_admin access" does. One of them restricts the
-// workers to sessions and two databases. Clients without a rule may do nothing, so every request fails unless the servers
-// apply that rule.
+// workers to sessions and two databases. Clients without a rule may do nothing, so every request fails unless the
+// servers apply that rule.
 func (c *contestant) setRules(ctx context.Context, count int) error {
 	rule := access.Rule{Write: access.Grant{Sessions: true, Databases: []int{0, benchmarkDB}}}
 	requests := []admin.AccessRequest{{Do: "allow", Name: clientName, Rule: rule}, {Do: "default", Name: "none"}}
