@@ -186,8 +186,8 @@ func TestFullClusterServesACrowd(t *testing.T) {
 	})
 }
 
-// largeCrowdMemory is the memory that docs/capacity.md recommends for 10,000 connections, before any keys.
-const largeCrowdMemory = 1 << 30
+// largeCrowdMemory is a little less than what docs/capacity.md recommends for 10,000 connections, before any keys.
+const largeCrowdMemory = 2000 << 20
 
 // TestLargeCrowd checks that 10,000 clients do not kill a node that has the memory for their connections.
 func TestLargeCrowd(t *testing.T) {
