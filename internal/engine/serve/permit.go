@@ -29,7 +29,7 @@ import (
 //     has borrowed from the budget for its input waits for no permit. Tests: TestHeldMemoryNeedsOnePermit,
 //     TestBorrowerNeedsNoPermit.
 //  5. The line always moves. A request that blocks gives up its permit, and any other has a timeout. A client that
-//     falls silent while others wait for its memory is disconnected; see Server.patience. Tests:
+//     falls silent while others wait for its memory is disconnected; see Server.silenceTimeout. Tests:
 //     TestBlockedRequestEndsItsPermit, TestSilentClientsLoseTheirPermits.
 //  6. A wait for a permit lasts at most RequestTimeout. The request is then rejected, and has had no effect. Test:
 //     TestWaitForAPermitTimesOut.
@@ -40,16 +40,16 @@ const (
 	permitBytes = budget.Allowance
 	// minPermits is the number of permits of a server with a tiny Limits.MaxHeld.
 	minPermits = 4
-	// patienceDivisor determines Server.patience: Limits.RequestTimeout divided by patienceDivisor.
-	patienceDivisor = 4
-	// silenceChecks is how often per Server.patience a connection checks whether its client is silent.
+	// silenceDivisor determines Server.silenceTimeout: Limits.RequestTimeout divided by silenceDivisor.
+	silenceDivisor = 4
+	// silenceChecks is how often per Server.silenceTimeout a connection checks whether its client is silent.
 	silenceChecks = 32
 )
 
 var errSilent = errors.New("slow client: it has fallen silent while other clients wait for its memory")
 
-// patience returns for how long a client may be silent while others wait for the memory that it holds.
-func (s *Server) patience() time.Duration { return s.cfg.RequestTimeout / patienceDivisor }
+// silenceTimeout returns how long a client may be silent while others wait for the memory that it holds.
+func (s *Server) silenceTimeout() time.Duration { return s.cfg.RequestTimeout / silenceDivisor }
 
 // permits is a server's semaphore. Its mutex is locked after Conn.mu.
 type permits struct {
@@ -86,7 +86,7 @@ func (s *Server) grantPermits(asking *permit) {
 		ps.line.Remove(p)
 		ps.taken++
 		p.granted.Store(true)
-		p.timer = time.AfterFunc(s.patience(), p.checkOutput)
+		p.timer = time.AfterFunc(s.silenceTimeout(), p.checkOutput)
 		if p != asking {
 			s.workers.run(p)
 		}
@@ -168,7 +168,7 @@ func (p *permit) checkOutput() {
 	p.isWriting = c.out.writing != nil
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	p.timer.Reset(c.s.patience())
+	p.timer.Reset(c.s.silenceTimeout())
 }
 
 // inputNeedsPermit reports whether c needs a permit for size bytes of input, of which the server does not count more
@@ -270,15 +270,15 @@ func (c *Conn) receive(b []byte) (int, error) {
 	}
 	// The time in line counts as silence, because the kernel has received the rest of the request meanwhile. So a crowd
 	// of stalled clients delays the others only once.
-	patience := c.s.patience()
-	giveUp, deadline := time.Now().Add(patience), in.deadline
+	timeout := c.s.silenceTimeout()
+	giveUp, deadline := time.Now().Add(timeout), in.deadline
 	if in.hasPermit {
 		giveUp = giveUp.Add(-in.timeInLine)
 		b = b[:min(len(b), in.missing()+readBuffer)] // Whatever follows the request must fit the initial buffer.
 	}
 	defer c.setReadDeadline(deadline)
 	for attempt := 1; ; attempt++ {
-		until := time.Now().Add(max(patience/silenceChecks, time.Millisecond))
+		until := time.Now().Add(max(timeout/silenceChecks, time.Millisecond))
 		isLast := !deadline.IsZero() && !until.Before(deadline)
 		if isLast {
 			until = deadline
@@ -290,7 +290,7 @@ func (c *Conn) receive(b []byte) (int, error) {
 		case n > 0, !errors.Is(err, os.ErrDeadlineExceeded), isLast, isEnding:
 			return n, err
 		case !in.unfinished && c.owesResponse():
-			giveUp = time.Now().Add(patience)
+			giveUp = time.Now().Add(timeout)
 		case attempt == 1: // One timeout proves nothing, because this goroutine may not have run.
 		case time.Now().After(giveUp) && c.inputIsAwaited():
 			return 0, errSilent

@@ -247,8 +247,8 @@ func TestSilentClientsLoseTheirPermits(t *testing.T) {
 			s.crowd(c.silent, c.input)
 			began := time.Now()
 			s.join(c.other + "\n").want(c.want)
-			if took := time.Since(began); took < s.patience() || took > 2*s.patience() {
-				t.Errorf("the request has waited for %v, want 1 to 2 times %v", took, s.patience())
+			if took := time.Since(began); took < s.silenceTimeout() || took > 2*s.silenceTimeout() {
+				t.Errorf("the request has waited for %v, want 1 to 2 times %v", took, s.silenceTimeout())
 			}
 		})
 	}
@@ -292,7 +292,7 @@ func TestSlowReaderIsNotSilent(t *testing.T) {
 		s.crowd(crowdSize, "do "+page+"\n")
 		for range 4 {
 			p.send("say hello")
-			synctest.Sleep(s.patience() * 4 / 5)
+			synctest.Sleep(s.silenceTimeout() * 4 / 5)
 			p.want("hello")
 		}
 	})
@@ -343,10 +343,10 @@ func TestUnreadResponsesWaitForPermits(t *testing.T) {
 
 		p := s.join("load a\n")
 		s.completeAll(answer)
-		synctest.Sleep(2 * s.patience()) // The clients that do not read lose their permits.
+		synctest.Sleep(2 * s.silenceTimeout()) // The clients that do not read lose their permits.
 		s.completeAll(answer)
 		p.want(answer)
-		synctest.Sleep(4 * s.patience()) // Nobody waits for the permits of the others.
+		synctest.Sleep(4 * s.silenceTimeout()) // Nobody waits for the permits of the others.
 		if n := s.Stats().Stalled; n == 0 || n > minPermits {
 			t.Errorf("%d clients were disconnected, want 1 to %d", n, minPermits)
 		}
