@@ -278,7 +278,7 @@ func TestCluster(t *testing.T) {
 	}{
 		{"the server in use is killed", func() *daemons.Server { return f.used }, (*daemons.Server).Kill},
 		{"the server in use is frozen", func() *daemons.Server { return f.used },
-			func(s *daemons.Server) { _ = s.Signal(syscall.SIGSTOP) }},
+			func(s *daemons.Server) { _ = s.Freeze() }},
 		{"the leader is killed", func() *daemons.Server { return leader(t, ctx, f.servers) }, (*daemons.Server).Kill},
 		{"the server in use is stopped", func() *daemons.Server { return f.used }, func(s *daemons.Server) {
 			if err := s.Stop(); err != nil {

@@ -158,7 +158,7 @@ func TestSharedState(t *testing.T) {
 			testutil.OK(t, victim.Start())
 			continue
 		}
-		testutil.OK(t, victim.Signal(syscall.SIGSTOP))
+		testutil.OK(t, victim.Freeze())
 		count.waitForProgress()
 		testutil.OK(t, victim.Signal(syscall.SIGCONT))
 	}

@@ -125,7 +125,7 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 		for i := range n {
 			testutil.OK(t, there.Add(ctx, id(i), before, time.Hour))
 		}
-		testutil.OK(t, old.Signal(syscall.SIGSTOP))
+		testutil.OK(t, old.Freeze())
 		for i := range n {
 			err := here.Remove(ctx, id(i))
 			// A Disconnected error leaves it unknown whether the session was removed, so retry. The retry returns NotOK

@@ -24,7 +24,7 @@ var faults = []struct {
 	{"freeze", func(s *schedule) {
 		victims := s.randomNodes()
 		for _, n := range victims {
-			testutil.OK(s.t, n.Signal(syscall.SIGSTOP))
+			testutil.OK(s.t, n.Freeze())
 		}
 		// Some outages last until Redis clients give up on their waiting commands.
 		randomPause(s.rng, int(redisClientTimeout.Milliseconds()))

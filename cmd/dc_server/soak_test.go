@@ -57,7 +57,7 @@ func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers daemon
 	switch r.IntN(4) {
 	case 0:
 		for _, s := range victims {
-			testutil.OK(t, s.Signal(syscall.SIGSTOP))
+			testutil.OK(t, s.Freeze())
 		}
 		<-time.After(time.Duration(r.IntN(3000)) * time.Millisecond)
 		for _, s := range victims {

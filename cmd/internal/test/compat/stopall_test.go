@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -153,7 +152,7 @@ func (c *oldCluster) upgraded() recorder { return recorder{t: c.t, bin: c.after}
 // it kills all nodes. The three Raft logs therefore end differently.
 func (c *oldCluster) killUnderLoad(behind *daemons.Server, write func(context.Context) error, count func() int64) {
 	c.t.Helper()
-	testutil.OK(c.t, behind.Signal(syscall.SIGSTOP))
+	testutil.OK(c.t, behind.Freeze())
 	ctx, stop := context.WithCancel(c.ctx)
 	defer stop()
 	ended := make(chan error, 1)

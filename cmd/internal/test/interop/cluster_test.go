@@ -172,7 +172,7 @@ func (f *testCluster) waitForWrites(t *testing.T) {
 func freeze(t *testing.T, all ...*procs.Process) (thaw func()) {
 	t.Helper()
 	for _, p := range all {
-		testutil.OK(t, p.Signal(syscall.SIGSTOP))
+		testutil.OK(t, p.Freeze())
 	}
 	return func() {
 		for _, p := range all {

@@ -134,7 +134,7 @@ func TestPageGoesOnlyToANodeThatResponds(t *testing.T) {
 	p.open(p.pages[0])
 	p.waitForText("#headline", "serving with 3 of 3 nodes")
 	// The third node still accepts connections, but does not respond.
-	testutil.OK(t, p.nodes[2].Signal(syscall.SIGSTOP))
+	testutil.OK(t, p.nodes[2].Freeze())
 	p.nodes[0].Kill()
 	p.nodes[1].Kill()
 	p.waitForText("#headline", "No response from this node since .* Looking for another node")

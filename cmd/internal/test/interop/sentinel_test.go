@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -90,7 +89,7 @@ func TestSentinelWithHungLeader(t *testing.T) {
 	w.awaitWrites(t)
 
 	frozen := time.Now()
-	testutil.OK(t, leader.Signal(syscall.SIGSTOP))
+	testutil.OK(t, leader.Freeze())
 	w.awaitWrites(t)
 	w.stop()
 	t.Logf("%d writes acknowledged, longest pause %v", len(w.acked), w.longestPause(frozen))
