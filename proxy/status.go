@@ -21,6 +21,8 @@ type Status struct {
 	Denied bool `json:"denied,omitempty"`
 	// UsesRecords reports whether the proxy has had a request for more than TLS sessions.
 	UsesRecords bool `json:"uses_records,omitempty"`
+	// Cache describes the cache of records. It is zero if no database has been cached.
+	Cache CacheStatus `json:"cache,omitzero"`
 }
 
 // A ServerStatus is the state of one server.
@@ -43,6 +45,9 @@ func (p *Proxy) Status() Status {
 	if twin := p.twin.Load(); twin != nil {
 		s.addTwin(twin.ownStatus())
 	}
+	if s.Cache.Databases == nil && s.Cache.Misses.Total() == 0 {
+		s.Cache = CacheStatus{}
+	}
 	return s
 }
 
@@ -53,6 +58,7 @@ func (p *Proxy) ownStatus() Status {
 	defer p.mu.Unlock()
 	current := p.current.Load()
 	s.Denied = current != nil && access.Standing(current.standing.Load()) == access.Refused
+	s.Cache = p.cacheStatus(current)
 	s.ClusterID = p.home.group.String()
 	s.UsesRecords = p.usesRecords.Load()
 	for _, u := range p.upstreams {

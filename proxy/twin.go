@@ -23,6 +23,7 @@ import (
 //     Test: TestTwinStaysWithItsParentsCluster.
 //  4. The parent's Settle and Status cover the twin. Test: TestStatusCoversTheTwin.
 //  5. The parent's lock is acquired before the twin's.
+//  6. Each has its own cache, of half the configured size. Test: TestTwinHasItsOwnCache.
 
 var _ access.TwinSource = proxyExtension{}
 
@@ -115,6 +116,7 @@ func (s *Status) addTwin(twin Status) {
 	s.Refused += twin.Refused
 	s.Again += twin.Again
 	s.Unknown += twin.Unknown
+	s.Cache.add(twin.Cache)
 	s.UsesRecords = s.UsesRecords || twin.UsesRecords
 	var usedByTwin *ServerStatus
 	for _, theirs := range twin.Servers {

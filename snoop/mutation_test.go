@@ -13,6 +13,7 @@ import (
 
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/routing/forward"
+	"github.com/distcache/distcache/internal/routing/lease"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
 )
@@ -70,6 +71,11 @@ func sampleExchanges(t *testing.T) []exchange {
 		executeExchange(forwardedCommand(0, "EVALSHA 0 1 lock 1"), forwardedCommand(0, "SORT a LIMIT 0 1 STORE b")),
 		executeExchange(forwardedCommand(0, "XREADGROUP GROUP g c COUNT 1 STREAMS a b > >")),
 	}
+	var poll exchange
+	renewal := lease.Renewal{Holder: 1, Renewed: true, Recalls: []lease.ID{lease.Whole(1)}}
+	poll[toServer] = wire.Message{Op: lease.OpLease, Payload: lease.Poll{Renew: true}.Append(nil)}
+	poll[toClient] = wire.Message{Op: lease.OpLease, Response: true, Payload: renewal.Append([]byte{byte(wire.OK)})}
+	all = append(all, poll)
 	for _, name := range []string{"conversation", "state", "proxy", "watch", "witness"} {
 		all = append(all, recordedExchanges(t, name+".rec")...)
 	}

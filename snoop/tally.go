@@ -7,6 +7,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/distcache/distcache/internal/protocol/codec"
+	"github.com/distcache/distcache/internal/routing/lease"
 )
 
 // These constants set the range of the latency histograms, in microseconds, and their precision in significant digits.
@@ -158,12 +159,13 @@ func (c *opCounts) add(more *opCounts) {
 	}
 }
 
-// all returns the statistics summed over all operations. It leaves out the latencies of WATCH, which waits on purpose.
+// all returns the statistics summed over all operations. It leaves out the latencies of WATCH and LEASE, which wait on
+// purpose.
 func (c *counts) all() *opCounts {
 	sum := new(opCounts)
 	for op := range c.ops {
 		one := c.ops[op]
-		if opAt(op) == codec.OpWatch {
+		if opAt(op) == codec.OpWatch || opAt(op) == lease.OpLease {
 			one.latencies, one.slowest = nil, 0
 		}
 		sum.add(&one)

@@ -36,7 +36,7 @@ func ruleFields(r *access.Rule) []field {
 // limitFields returns the fields of l, which have the names of the flags of "limit".
 func limitFields(l *raftstore.Limit) []field {
 	return []field{{"max-keys", &l.MaxKeys}, {"max-bytes", (*byteLimit)(&l.MaxBytes)}, {"keep", &l.Keep},
-		{"allow-flush", &l.AllowFlush}}
+		{"allow-flush", &l.AllowFlush}, {"proxy-cache", &l.ProxyCache}}
 }
 
 // An accessFile is a file that is being read into a request.

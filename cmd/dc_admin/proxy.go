@@ -3,12 +3,16 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strconv"
 	"text/tabwriter"
 	"time"
 	"unicode/utf8"
 
 	"github.com/distcache/distcache/cmd/internal/admin"
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/data/dblist"
+	"github.com/distcache/distcache/proxy"
 )
 
 // proxyStatus implements the status command when the connected process is a dc_client.
@@ -33,6 +37,9 @@ func (c *call) proxyStatus(ctx context.Context) error {
 	printCertificates(tw, p.Certificates)
 	fmt.Fprintf(tw, "failed\t%d requests refused, %d writes with unknown outcome\n", p.Refused, p.Unknown)
 	fmt.Fprintf(tw, "retried\t%d requests\n", p.Again)
+	if p.Cache != nil {
+		printCache(tw, p.Cache)
+	}
 	if len(p.Tickets) > 0 {
 		fmt.Fprintln(tw, "\nTICKET KEYS\tKEY\tSINCE\tFILE")
 	}
@@ -53,6 +60,26 @@ func (c *call) proxyStatus(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// printCache prints the lines about a proxy's cache of records.
+func printCache(w io.Writer, c *proxy.CacheStatus) {
+	databases := "no database"
+	switch len(c.Databases) {
+	case 0:
+	case 1:
+		databases = "database " + dblist.Format(c.Databases)
+	default:
+		databases = "databases " + dblist.Format(c.Databases)
+	}
+	fmt.Fprintf(w, "cache\t%s: %d keys, %s of %s\n", databases, c.Keys, bytesize.Format(c.Bytes),
+		bytesize.Format(c.MaxBytes))
+	m := c.Misses
+	fmt.Fprintf(w, "hits\t%d of %d keys read\n", c.Hits, c.Hits+m.Total())
+	fmt.Fprintf(w, "misses\t%d cold, %d written often, %d expiring, %d too large, %d without a lease\n", m.Cold,
+		m.WrittenOften, m.Expiring, m.TooLarge, m.NoLease)
+	fmt.Fprintf(w, "recalls\t%d, for which writes have waited %.3f s; late %d times\n", c.Recalls, c.DelaySeconds,
+		c.Late)
 }
 
 func serverState(s admin.ProxyServer) string {

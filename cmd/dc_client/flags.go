@@ -1,12 +1,14 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"time"
 
 	"github.com/distcache/distcache/cmd/internal/config"
 	"github.com/distcache/distcache/cmd/internal/daemon"
 	"github.com/distcache/distcache/cmd/internal/frontend"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 )
@@ -42,6 +44,7 @@ type options struct {
 	idle       time.Duration
 	timeout    time.Duration
 	minTimeout time.Duration
+	cacheSize  int64 // in bytes; 0 turns the cache off
 	admin      []wire.Address
 	tls        *config.TLS
 	tickets    ticketOptions
@@ -56,7 +59,8 @@ type options struct {
 const maxIdle = 365 * 24 * time.Hour
 
 func defaults() *options {
-	return &options{timeout: proxy.DefaultTimeout, retry: proxy.DefaultRetry, sockUser: -1}
+	return &options{timeout: proxy.DefaultTimeout, retry: proxy.DefaultRetry, sockUser: -1,
+		cacheSize: proxy.DefaultCacheBytes}
 }
 
 func (o *options) flags() *config.Set {
@@ -82,6 +86,9 @@ func (o *options) flags() *config.Set {
 		"server's cluster leader, if the leader is listed in -server")
 	set.Millis(&o.retry, time.Millisecond, time.Hour, "retry",
 		"maximum delay between two attempts to connect to a server")
+	set.Func("cache-size", "SIZE", bytesize.Syntax, bytesize.Exact(o.cacheSize),
+		"memory for the keys of databases that have \"dc_admin limit DB -proxy-cache\"; "+
+			"the cache takes at most an eighth of the memory limit; 0 turns it off", o.setCacheSize)
 
 	set.Func("sockuser", "USER", "a user's name or number", "",
 		"trust a server's unix socket if this user listens on it; root and the current user are always trusted",
@@ -94,6 +101,28 @@ func (o *options) flags() *config.Set {
 	set.File()
 	o.daemon = daemon.Flags(set)
 	return set
+}
+
+// minCacheSize is the smallest value of -cache-size apart from 0. A smaller number probably lacks its unit.
+const minCacheSize = 64 << 10
+
+func (o *options) setCacheSize(text string) (err error) {
+	o.cacheSize, err = bytesize.Parse(text)
+	if err == nil && o.cacheSize != 0 && o.cacheSize < minCacheSize {
+		return errors.New("use 0, or at least 64KiB, as in 64MiB")
+	}
+	return err
+}
+
+// cacheBytes returns the value of proxy.Config.CacheBytes under a memory limit, which is 0 if there is none.
+func (o *options) cacheBytes(memory int64) int64 {
+	switch {
+	case o.cacheSize == 0:
+		return -1
+	case memory == 0:
+		return o.cacheSize
+	}
+	return min(o.cacheSize, memory/8)
 }
 
 // parse reads the settings from args, the environment and the config file, and validates them.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/protocol/framing"
+	"github.com/distcache/distcache/internal/routing/lease"
 	"github.com/distcache/distcache/internal/routing/remote"
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/wire"
@@ -355,6 +356,28 @@ func TestSilence(t *testing.T) {
 			if s := c.Silence(); s != 0 || time.Since(link.LastHeard()) != 0 || link.Midway() != (i+1 < len(response)) {
 				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(response), link.Midway())
 			}
+		}
+	})
+}
+
+func TestPollsDoNotAffectSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := newConnPair(t, ConnConfig{})
+		c.stateOps.Store(1 + int32(lease.StateOps))
+		polled := doAsync(t.Context(), c, lease.OpLease, "")
+		poll := p.request()
+		synctest.Sleep(time.Second)
+		if s := c.Silence(); s != 0 {
+			t.Errorf("Silence() = %v with only a poll in flight, want 0", s)
+		}
+		doAsync(t.Context(), c, wire.OpGet, "x")
+		p.request()
+		synctest.Sleep(time.Second)
+		poll.Response = true
+		p.nc.Write(wire.AppendMessage(nil, &poll))
+		<-polled
+		if s := c.Silence(); s != time.Second {
+			t.Errorf("Silence() = %v after the response to the poll, want the age of the other request", s)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/monitoring/loadstats"
 	"github.com/distcache/distcache/internal/tls/tickets"
+	"github.com/distcache/distcache/proxy"
 )
 
 // ErrProxy is returned when a request that needs a dc_server reaches the admin listener of a dc_client. Use
@@ -34,6 +35,8 @@ type Proxy struct {
 	Command string           `json:"tickets_command_error,omitempty"`
 	// Certificates lists the certificates that the proxy shows to its clients.
 	Certificates []loadstats.Certificate `json:"certificates,omitempty"`
+	// Cache is nil if the proxy has cached no database.
+	Cache *proxy.CacheStatus `json:"cache,omitempty"`
 }
 
 // A ProxyServer is the state of one upstream server, as seen by a dc_client.

@@ -227,6 +227,9 @@ func formatLimit(l raftstore.Limit) string {
 	if l.AllowFlush {
 		flags = append(flags, "-allow-flush")
 	}
+	if l.ProxyCache {
+		flags = append(flags, "-proxy-cache")
+	}
 	return cmp.Or(strings.Join(flags, " "), "none")
 }
 

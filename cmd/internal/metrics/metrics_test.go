@@ -181,10 +181,37 @@ func TestUpstreamMetrics(t *testing.T) {
 				{Name: "IP:a:1", State: proxy.Ready},
 			},
 			Refused: 1, Again: 2, Unknown: 3,
+			Cache: proxy.CacheStatus{Keys: 4, Bytes: 5, Hits: 6, Recalls: 7, DelaySeconds: 8, Late: 9,
+				Misses: proxy.CacheMisses{Cold: 10, WrittenOften: 11, Expiring: 12, TooLarge: 13, NoLease: 14}},
 		}
 		reg := prometheus.NewRegistry()
 		upstream.Add(reg, func() proxy.Status { return status })
 		want := `
+# HELP distcache_proxy_cache_bytes Memory that the proxy's cache takes.
+# TYPE distcache_proxy_cache_bytes gauge
+distcache_proxy_cache_bytes 5
+# HELP distcache_proxy_cache_hits_total Keys that the proxy has read from its cache.
+# TYPE distcache_proxy_cache_hits_total counter
+distcache_proxy_cache_hits_total 6
+# HELP distcache_proxy_cache_keys Keys in the proxy's cache.
+# TYPE distcache_proxy_cache_keys gauge
+distcache_proxy_cache_keys 4
+# HELP distcache_proxy_cache_late_total Times that the proxy has lost its cache because it had delayed a write.
+# TYPE distcache_proxy_cache_late_total counter
+distcache_proxy_cache_late_total 9
+# HELP distcache_proxy_cache_misses_total Keys of cached databases that the proxy has read from a server.
+# TYPE distcache_proxy_cache_misses_total counter
+distcache_proxy_cache_misses_total{reason="cold"} 10
+distcache_proxy_cache_misses_total{reason="expiring"} 12
+distcache_proxy_cache_misses_total{reason="no_lease"} 14
+distcache_proxy_cache_misses_total{reason="too_large"} 13
+distcache_proxy_cache_misses_total{reason="written_often"} 11
+# HELP distcache_proxy_cache_recalls_total Keys or whole databases that the leader has taken back from the cache.
+# TYPE distcache_proxy_cache_recalls_total counter
+distcache_proxy_cache_recalls_total 7
+# HELP distcache_proxy_cache_write_delay_seconds_total Time for which writes have waited for this proxy's cache.
+# TYPE distcache_proxy_cache_write_delay_seconds_total counter
+distcache_proxy_cache_write_delay_seconds_total 8
 # HELP distcache_proxy_requests_refused_total Requests that failed with DISCONNECTED because no server was available.
 # TYPE distcache_proxy_requests_refused_total counter
 distcache_proxy_requests_refused_total 1

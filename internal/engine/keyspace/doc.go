@@ -69,6 +69,7 @@
 //   - Group commit delay: the next forwarded batch of a shared key waits briefly for the clients of the previous batch
 //     (package groupcommit). That affects only timing.
 //   - Shared reads: single reads of different connections share a store call (shared.go, merge.go).
+//   - Cached records: a proxy does not forward a transaction whose records are in its cache (cached.go).
 //   - Read-ahead: one request fetches the omitted values of a group's following commands (readahead.go).
 //   - Tentative reads: the leader skips the quorum check for a batch that is expected to write (tentative.go).
 //   - Scouting: a trial run finds the records and pages that a long transaction needs (scout.go).

@@ -41,14 +41,17 @@ func (t *runTimer) isUp() bool {
 // transactions, followed by any that have arrived since.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
-	if n := e.forward(txns); n > 0 {
-		return n
+	isCached := e.isCached(txns[0])
+	if !isCached {
+		if n := e.forward(txns); n > 0 {
+			return n
+		}
 	}
 	b := e.newBatch(txns[0].ctx)
-	b.retry.takeTurn = txns[0].Writes && e.isContested(txns)
+	b.retry.takeTurn = txns[0].Writes && !isCached && e.isContested(txns)
 	b.reads.isFirstAttempt = !e.store.inMemory
 	var wroteNothing *atomic.Bool
-	if txns[0].Writes && !e.store.inMemory {
+	if txns[0].Writes && !isCached && !e.store.inMemory {
 		wroteNothing = e.wroteNothing(txns[0])
 		b.reads.expectsWrite = !wroteNothing.Load()
 	}

@@ -61,6 +61,8 @@ var keptByWrapper = map[string]bool{
 	"TakesRequestDB": false,
 	"Sender":         false,
 	"Node":           false,
+	"Leases":         false,
+	"Cache":          false,
 
 	"Registrar":   false, // The wrapper's additional writes would share one request ID.
 	"Witness":     false, // The wrapper's additional reads would share one proof.

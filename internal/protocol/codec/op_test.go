@@ -6,6 +6,7 @@ import (
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/protocol/framing"
 	"github.com/distcache/distcache/internal/routing/forward"
+	"github.com/distcache/distcache/internal/routing/lease"
 	"github.com/distcache/distcache/internal/routing/witness"
 	"github.com/distcache/distcache/wire"
 )
@@ -36,6 +37,7 @@ func TestOperations(t *testing.T) {
 		{forward.OpSettle, "SETTLE", extended, true},
 		{witness.OpTerm, "TERM", extended, false},
 		{witness.OpProven, "PROVEN", extended, false},
+		{lease.OpLease, "LEASE", extended, false},
 	} {
 		if c.op.String() != c.name || codec.IsWrite(c.op) != c.isWrite {
 			t.Errorf("%s: got the name %s, and IsWrite = %v", c.name, c.op, codec.IsWrite(c.op))
@@ -44,7 +46,7 @@ func TestOperations(t *testing.T) {
 			t.Errorf("%s is not limited to %d bytes", c.name, c.maxPayload)
 		}
 	}
-	if next := witness.OpProven + 1; next.String() != "UNKNOWN" || rules.Check(next, 0) != framing.ErrOperation {
+	if next := lease.OpLease + 1; next.String() != "UNKNOWN" || rules.Check(next, 0) != framing.ErrOperation {
 		t.Errorf("the operation after the last one is known, as %s", next)
 	}
 }

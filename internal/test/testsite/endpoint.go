@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/engine/optional"
+	"github.com/distcache/distcache/internal/routing/proxycache"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testcluster"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -45,7 +46,7 @@ func (s *Site) Proxied(name string, nodes ...*testcluster.Node) Endpoint {
 		nodes = s.Running()
 	}
 	log := new(testutil.Buffer)
-	cfg := proxy.Config{Logger: Warnings(log)}
+	cfg := proxy.Config{Logger: Warnings(log), CacheBytes: s.ProxyCacheBytes}
 	for _, n := range nodes {
 		node := s.Direct(name, n)
 		cfg.Servers = append(cfg.Servers, proxy.Server{Name: n.Config.Name, Dial: s.dialer(node.Listen(node.Wire))})
@@ -53,6 +54,8 @@ func (s *Site) Proxied(name string, nodes ...*testcluster.Node) Endpoint {
 	p, err := proxy.New(cfg)
 	testutil.OK(s.T, err)
 	s.T.Cleanup(func() { p.Close() })
+	began := time.Now()
+	proxycache.Of(p).SetClock(func() time.Duration { return time.Since(began) }) // The system's clock ignores bubbles.
 	e := Endpoint{site: s, Host: s.Host(p, Warnings(log)), Name: name, Proxy: p, Log: log}
 	testutil.Eventually(s.T, "the proxy has a server", func() bool {
 		return p.Have(s.Context(), []byte("no such session")) == wire.NotOK

@@ -29,9 +29,10 @@ type Site struct {
 	T   *testing.T
 	Log *testutil.Buffer // the warnings of all nodes
 
-	NoFlush       bool                    // whether servers have the default setting, which refuses flushes
-	ChangeRedis   func(*resp.Config)      // if not nil, changes the settings of Redis servers
-	WrapProxyConn func(net.Conn) net.Conn // if not nil, wraps the connections from proxies to nodes
+	NoFlush         bool                    // whether servers have the default setting, which refuses flushes
+	ChangeRedis     func(*resp.Config)      // if not nil, changes the settings of Redis servers
+	WrapProxyConn   func(net.Conn) net.Conn // if not nil, wraps the connections from proxies to nodes
+	ProxyCacheBytes int64                   // the value of proxy.Config.CacheBytes
 
 	// Hosts holds the servers of each store. A test may add servers with settings of its own.
 	Hosts map[store.Records]*Host

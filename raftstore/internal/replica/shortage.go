@@ -91,7 +91,7 @@ func (e *evictor) relieve(plan planner, written int, evict func(entry.Header, []
 			return false
 		}
 		if evict(s.Limits, s.Ops) != nil {
-			return false // This node has lost its leadership.
+			return false // This node has lost its leadership, or proxies hold all victims.
 		}
 		e.last, e.lastAt = s, time.Now()
 		if e.isExhausted {

@@ -534,10 +534,19 @@ function showProxy(o) {
 	update(byId("leader"), o.cluster_id ? `Cluster ${o.cluster_id}. ` : "",
 		`Since this proxy started, it has retried ${exact(o.again)} requests, and refused ${exact(o.refused)} ` +
 		`because no server was available. Writes with unknown outcome: ${exact(o.unknown)}.` +
+		(o.cache ? " " + describeCache(o.cache) : "") +
 		(o.recent?.busiest_client ? ` Most requests come from ${busiest(o.recent)}.` : ""));
 	draw(byId("nodes"), o.servers, servers, s => s.state === "ready" ? "" : "problem");
 	showSlowest(o.recent?.slowest);
 	showTickets(o.tickets, files, t => t.error ? "problem" : t.shared ? "" : "warning");
+}
+
+// describeCache says how well a proxy's cache of keys works.
+function describeCache(cache) {
+	const reads = Object.values(cache.misses).reduce((sum, n) => sum + n, cache.hits);
+	const share = reads ? Math.floor(100 * cache.hits / reads) : 0;
+	return `Its cache has answered ${share}% of ${exact(reads)} reads in cached databases, and holds ` +
+		`${exact(cache.keys)} keys.`;
 }
 
 function showCluster(o) {

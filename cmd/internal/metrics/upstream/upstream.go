@@ -27,6 +27,7 @@ func Add(reg prometheus.Registerer, status func() proxy.Status) {
 			"Requests retried on another server or connection.", float64(s.Again))
 		out.Counter("proxy_writes_unknown_total",
 			"Writes that failed with DISCONNECTED because their outcome is unknown.", float64(s.Unknown))
+		cache(out, s.Cache)
 	}))
 }
 
@@ -42,4 +43,22 @@ func server(out metrics.Out, s proxy.ServerStatus) {
 		float64(s.InFlight), "server", s.Name)
 	out.Gauge("upstream_state_change_timestamp_seconds", "Unix time of the server's last state change.",
 		float64(s.Since.UnixMilli())/1000, "server", s.Name)
+}
+
+func cache(out metrics.Out, c proxy.CacheStatus) {
+	out.Gauge("proxy_cache_keys", "Keys in the proxy's cache.", float64(c.Keys))
+	out.Gauge("proxy_cache_bytes", "Memory that the proxy's cache takes.", float64(c.Bytes))
+	out.Counter("proxy_cache_hits_total", "Keys that the proxy has read from its cache.", float64(c.Hits))
+	m := c.Misses
+	for reason, n := range map[string]uint64{"cold": m.Cold, "written_often": m.WrittenOften, "expiring": m.Expiring,
+		"too_large": m.TooLarge, "no_lease": m.NoLease} {
+		out.Counter("proxy_cache_misses_total", "Keys of cached databases that the proxy has read from a server.",
+			float64(n), "reason", reason)
+	}
+	out.Counter("proxy_cache_recalls_total", "Keys or whole databases that the leader has taken back from the cache.",
+		float64(c.Recalls))
+	out.Counter("proxy_cache_write_delay_seconds_total", "Time for which writes have waited for this proxy's cache.",
+		c.DelaySeconds)
+	out.Counter("proxy_cache_late_total", "Times that the proxy has lost its cache because it had delayed a write.",
+		float64(c.Late))
 }
