@@ -14,7 +14,7 @@ import (
 // withStep lists the faults that can be combined with the fault "step". Faults that stop nodes are excluded: while the
 // log time is ahead, no wall clock tells a restarted node how long it was down, so data may expire late.
 var withStep = []string{"step", "cut", "oneway", "refuse", "delay", "drop", "transfer", "hasten", "lease", "hang",
-	"join", "clear", "flush", "compact"}
+	"join", "clear", "flush", "compact", "proxy-cut", "proxy-delay", "proxy-suspend"}
 
 // clocksJump reports whether this run has a fault that moves all clocks.
 func (s *sim) clocksJump() bool { return s.hasFault("weeks") || s.hasFault("step") }
