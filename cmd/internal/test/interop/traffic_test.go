@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/cmd/internal/test/daemons"
 	"github.com/distcache/distcache/internal/protocol/codec"
 	"github.com/distcache/distcache/internal/routing/forward"
+	"github.com/distcache/distcache/internal/routing/lease"
 	"github.com/distcache/distcache/internal/routing/witness"
 	"github.com/distcache/distcache/internal/test/procs"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -147,6 +148,7 @@ func (s *snoopedProxy) sendRareRequests(t *testing.T) {
 	id, proof := wire.Identity{Client: clientID, Number: 1, Lowest: 1}, witness.Proof{Term: 1, Follower: 1}
 	sendOne(t, s.snoop, codec.OpOnce, codec.AppendOnce(nil, id, forward.OpSettle))
 	sendOne(t, s.snoop, witness.OpTerm, nil)
+	sendOne(t, s.snoop, lease.OpLease, lease.Poll{Renew: true}.Append(nil))
 	sendOne(t, s.snoop, witness.OpProven, append(witness.AppendProven(nil, proof, wire.OpGet), "key"...))
 	sendOne(t, s.snoop, witness.OpProven, witness.AppendProven(nil, proof, codec.OpClear))
 	sendOne(t, s.snoop, codec.OpOnce, codec.AppendOnce(nil, id, codec.OpCount))

@@ -82,6 +82,7 @@ func (b *callsBench) startCluster(build build) tlsSystem {
 			return err
 		})
 	}
+	b.turnOnProxyCache(s.system)
 	s.producers = s.startProxy(build, s.nodes, "-redis-auth", "TLS:"+s.tlsAddress,
 		"-redis-auth-cert", b.files.Cert, "-redis-auth-key", b.files.Key)
 	s.awaitWritesAt(s.producers)
@@ -102,13 +103,20 @@ func (b *callsBench) measureMGET(s tlsSystem) {
 		key := fmt.Sprint("cache:", i)
 		mset, mget = append(mset, key, strings.Repeat("x", callValueSize)), append(mget, key)
 	}
-	conn := b.dial(s.producers, 1)[0]
-	_, err := conn.Do(mset...)
-	b.check(err)
-	b.measure(s, fmt.Sprintf("MGET of %d keys", callKeys), func() error {
-		_, err := conn.Do(mget...)
-		return err
-	})
+	for _, db := range []struct {
+		number int
+		about  string
+	}{{benchmarkDB, ""}, {cachedDB, ", -proxy-cache"}} {
+		conn := b.dial(s.producers, 1)[0]
+		for _, command := range [][]string{{"SELECT", fmt.Sprint(db.number)}, mset} {
+			_, err := conn.Do(command...)
+			b.check(err)
+		}
+		b.measure(s, fmt.Sprintf("MGET of %d keys%s", callKeys, db.about), func() error {
+			_, err := conn.Do(mget...)
+			return err
+		})
+	}
 }
 
 func (b *callsBench) measureConnections(s tlsSystem) {

@@ -19,10 +19,10 @@ type pagesBench struct {
 	table *comparison
 }
 
-// A site is the connection of a web server to its local proxy, or to Valkey's master.
+// A site holds the connections of a web server to its local proxy, or to Valkey's master.
 type site struct {
-	name string
-	conn *plain
+	name         string
+	conn, cached *plain // cached uses cachedDB.
 }
 
 func pagesFlags(set *config.Set) func(*lab) {
@@ -47,12 +47,15 @@ func (b pagesBench) run() {
 		b.logf("round %d of %d", round+1, b.rounds)
 		for _, s := range sites {
 			b.check(storePageData(b.ctx, s.conn)) // A long run would outlast the TTLs.
+			b.check(storePageData(b.ctx, s.cached))
 		}
 		before, err := readCPU(nil, nil)
 		b.check(err)
 		for _, p := range b.pages {
 			b.measureBackToBack(sites, p)
-			b.measureQuiet(sites, p)
+			if p.prepare == nil {
+				b.measureQuiet(sites, p)
+			}
 		}
 		after, err := readCPU(nil, nil)
 		b.check(err)
@@ -65,22 +68,31 @@ func (b pagesBench) run() {
 		"measured round trip between hosts, ms: "+formatRounds(roundTrips),
 		fmt.Sprintf("a quiet page follows a pause of at least %v; the client keeps its connection", quietPause),
 		"distcache: three nodes, and a dc_client on the client's host",
+		"the rows with -proxy-cache use a database of their own, which is ordinary in a build without that setting",
 		"Valkey: a master and two replicas with appendfsync always; WAITAOF 1 1 follows the reply to each write")
 }
 
 // startSites starts the servers of each system, and connects one client to each system.
 func (b pagesBench) startSites() (sites []site) {
 	farms := b.startFarms()
+	for _, f := range farms {
+		b.turnOnProxyCache(f.system)
+	}
 	b.startProxies(farms)
 	for _, f := range farms {
 		addresses := f.proxiesAt
 		if addresses == nil {
 			addresses = []string{f.leaderAt()}
 		}
-		clients, err := plainConnector(f.speaks, addresses)(1)
-		b.check(err)
-		b.cleanup(func() { closeAll(clients) })
-		sites = append(sites, site{f.name, clients[0].(*plain)})
+		connect := func() *plain {
+			clients, err := plainConnector(f.speaks, addresses)(1)
+			b.check(err)
+			b.cleanup(func() { closeAll(clients) })
+			return clients[0].(*plain)
+		}
+		s := site{f.name, connect(), connect()}
+		b.check(s.cached.selectDB(cachedDB))
+		sites = append(sites, s)
 	}
 	return sites
 }
@@ -88,7 +100,9 @@ func (b pagesBench) startSites() (sites []site) {
 // measureBackToBack adds one round to the row of p without pauses.
 func (b pagesBench) measureBackToBack(sites []site, p webPage) {
 	for _, s := range sites {
-		b.timePage(s, p) // warm-up
+		for range 2 { // This warms up the connections, and the proxy's cache.
+			b.timePage(s, p)
+		}
 		end := time.Now().Add(b.duration / time.Duration(len(sites)))
 		latencies := []float64{b.timePage(s, p)}
 		for time.Now().Before(end) {
@@ -117,8 +131,15 @@ func (b pagesBench) measureQuiet(sites []site, p webPage) {
 
 // timePage sends the commands of p, and returns how many milliseconds they took.
 func (b pagesBench) timePage(s site, p webPage) float64 {
+	conn := s.conn
+	if p.isCached {
+		conn = s.cached
+	}
+	if p.prepare != nil {
+		b.check(p.prepare(b.ctx, conn))
+	}
 	began := time.Now()
-	err := p.send(b.ctx, s.conn)
+	err := p.send(b.ctx, conn)
 	took := time.Since(began)
 	if err != nil {
 		err = fmt.Errorf("%s, page %s: %w", s.name, p.name, err)

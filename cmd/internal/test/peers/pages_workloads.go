@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"math/rand/v2"
 	"time"
 )
 
@@ -13,14 +14,22 @@ import (
 type webPage struct {
 	name, about string
 	send        func(context.Context, *plain) error
+	isCached    bool // whether the page uses cachedDB
+	// prepare, if not nil, is called before each page, and is not timed.
+	prepare func(context.Context, *plain) error
 }
 
 var webPages = []webPage{
-	{"django", "Django: 1 read", sendDjangoPage},
-	{"express", "Express: 1 read, 1 write", sendExpressPage},
-	{"spring", "Spring: 1 read, 2 writes", sendSpringPage},
-	{"php", "PHP with locking: 2 reads, 3 writes", sendPHPPage},
-	{"wordpress", fmt.Sprintf("WordPress: %d reads", wordPressReads), sendWordPressPage},
+	{name: "django", about: "Django: 1 read", send: sendDjangoPage},
+	{name: "express", about: "Express: 1 read, 1 write", send: sendExpressPage},
+	{name: "spring", about: "Spring: 1 read, 2 writes", send: sendSpringPage},
+	{name: "php", about: "PHP with locking: 2 reads, 3 writes", send: sendPHPPage},
+	{name: "wordpress", about: fmt.Sprintf("WordPress: %d reads", wordPressReads), send: sendWordPressPage},
+	{name: "warm", about: "WordPress, -proxy-cache: warm", send: sendWordPressPage, isCached: true},
+	{name: "changing", about: "WordPress, -proxy-cache: 1 key changes per page", send: sendWordPressPage,
+		isCached: true, prepare: changeOneObject},
+	{name: "cold", about: "WordPress, -proxy-cache: cold", send: sendColdPage, isCached: true,
+		prepare: storeColdObjects},
 }
 
 // wordPressReads is the number of cached objects that a WordPress page reads, one after another.
@@ -81,13 +90,45 @@ func sendPHPPage(_ context.Context, c *plain) error {
 	return err
 }
 
-func sendWordPressPage(ctx context.Context, c *plain) error {
+func sendWordPressPage(ctx context.Context, c *plain) error { return readObjects(ctx, c, 0) }
+
+// readObjects reads the objects of one WordPress page, from the object with the number first on.
+func readObjects(ctx context.Context, c *plain, first int) error {
 	for i := range wordPressReads {
-		if _, err := c.get(ctx, cachedObjectID(i)); err != nil {
+		if _, err := c.get(ctx, cachedObjectID(first+i)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func changeOneObject(ctx context.Context, c *plain) error {
+	return c.add(ctx, cachedObjectID(rand.IntN(wordPressReads)), pageValue)
+}
+
+// coldObjects is the number of the first object that a cold page reads. No earlier page has read these objects.
+var coldObjects int
+
+func storeColdObjects(_ context.Context, c *plain) error {
+	coldObjects += wordPressReads
+	command := []string{"MSET"}
+	for i := range wordPressReads {
+		command = append(command, hex.EncodeToString(cachedObjectID(coldObjects+i)), string(pageValue))
+	}
+	return c.update("+OK", command...)
+}
+
+func sendColdPage(ctx context.Context, c *plain) error { return readObjects(ctx, c, coldObjects) }
+
+// selectDB makes c use the database db.
+func (c *plain) selectDB(db int) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out = appendCommand(c.out[:0], []byte("SELECT"), fmt.Append(nil, db))
+	if err := c.send(); err != nil {
+		return err
+	}
+	return expect(c.in, "+OK")
 }
 
 // update sends a Redis command that writes, and returns an error unless the reply is the line want.

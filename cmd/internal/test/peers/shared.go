@@ -49,7 +49,7 @@ func (b sharedBench) run() {
 	sites := slices.Clone(servers)
 	if last := sites[len(sites)-1]; last.conn.waitsForDisks {
 		hasty := &plain{protocol: redisProtocol, conn: last.conn.conn, in: last.conn.in}
-		sites = append(sites, site{last.name + " without WAITAOF", hasty})
+		sites = append(sites, site{name: last.name + " without WAITAOF", conn: hasty})
 	}
 	for _, session := range []string{string(pageValue), farmSession} {
 		b.session = session
