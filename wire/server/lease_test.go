@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/test/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/client"
+	wireclient "github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -24,7 +24,7 @@ func TestLeasesAndGrantsFollowTheRights(t *testing.T) {
 		s.Limit(3, raftstore.Limit{ProxyCache: true})
 		connect := func(name string) func(wire.Op, []byte) []byte {
 			e := s.Direct(name)
-			conn := client.NewConn(e.Dial(e.Wire), client.ConnConfig{})
+			conn := wireclient.NewConn(e.Dial(e.Wire), wireclient.ConnConfig{})
 			t.Cleanup(func() { conn.Close() })
 			testutil.OK(t, conn.Learn(s.Context()))
 			return func(op wire.Op, payload []byte) []byte {

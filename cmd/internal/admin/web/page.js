@@ -545,8 +545,7 @@ function showProxy(o) {
 function describeCache(cache) {
 	const reads = Object.values(cache.misses).reduce((sum, n) => sum + n, cache.hits);
 	const share = reads ? Math.floor(100 * cache.hits / reads) : 0;
-	return `Its cache has answered ${share}% of ${exact(reads)} reads in cached databases, and holds ` +
-		`${exact(cache.keys)} keys.`;
+	return `Its cache has answered ${share}% of ${exact(reads)} reads in cached databases.`;
 }
 
 function showCluster(o) {
