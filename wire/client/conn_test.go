@@ -364,6 +364,7 @@ func TestPollsDoNotAffectSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{})
 		c.stateOps.Store(1 + int32(lease.StateOps))
+		p.r = wire.NewReader(p.nc, wire.Requests.WithState())
 		polled := doAsync(t.Context(), c, lease.OpLease, "")
 		poll := p.request()
 		synctest.Sleep(time.Second)

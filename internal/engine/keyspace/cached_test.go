@@ -28,7 +28,7 @@ func TestConditionalWriteOfACachedKeyIsARead(t *testing.T) {
 		}{
 			{"SET cached 2 NX", "nil", true},
 			{"SET other 2 NX", "nil", false},
-			{`EVAL "return redis.call('SETNX', KEYS[1], 2)" 1 cached`, "0", false},
+			{"EVAL return~redis.call('SETNX',KEYS[1],2) 1 cached", "0", false},
 			{"INCR cached", "2", true},
 		} {
 			before := proxy.Proxy.Status().Cache

@@ -42,6 +42,10 @@ func TestProxyCacheShowsEveryChange(t *testing.T) {
 	for _, n := range f.nodes {
 		upgrade(&n.Process)
 	}
+	testutil.Eventually(t, "the cluster's level has risen", func() bool {
+		status, err := f.waitForLeader(t).Status(t.Context())
+		return err == nil && status.Level == status.ReadsLevel
+	})
 	f.admin(t, "limit", "1", "-proxy-cache")
 	f.change(0, func() {}, func() {})
 	for i, p := range f.proxies { // An upgraded proxy caches beside one of the last release.
@@ -95,7 +99,7 @@ func (f *djangoFarm) ask(i int, request string) (response string) {
 // awaitHits shows pages on web server i until its proxy answers from memory.
 func (f *djangoFarm) awaitHits(i int) {
 	f.t.Helper()
-	address, err := wire.ParseAddress(f.proxyAdmins[f.proxies[i]])
+	address, err := wire.ParseAddress("IP:" + f.proxyAdmins[f.proxies[i]])
 	testutil.OK(f.t, err)
 	c := admin.NewClient(address.Dial)
 	defer c.Close()

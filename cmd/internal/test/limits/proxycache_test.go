@@ -60,7 +60,7 @@ func TestProxyCacheStaysWithinItsMemory(t *testing.T) {
 		stored += len(value)
 	}
 	group.wantNoKills(t, "the proxy")
-	address, err := wire.ParseAddress(at[1])
+	address, err := wire.ParseAddress("IP:" + at[1])
 	testutil.OK(t, err)
 	proxy := admin.NewClient(address.Dial)
 	defer proxy.Close()
