@@ -20,7 +20,8 @@
 // Only a program that speaks the protocol itself needs the other names. It writes a [Message] with [AppendMessage],
 // reads one with a [Reader], and handles payloads with [AppendAdd], [ParseAdd], [ParseGet] and [ParseStatus]. The
 // operations on records are extensions, which this package frames but does not decode; use package client for them. The
-// file docs/reference/protocol.md in the repository is the complete specification.
+// file docs/reference/protocol.md in the repository specifies the basic operations, and says where the others are
+// specified.
 //
 // # Frames
 //
@@ -53,4 +54,43 @@
 //	HAVE    ID                                                  one status byte
 //
 // Session data contains TLS secrets, so this package never includes it in an error or a string.
+//
+// # Porting code from the C libraries
+//
+// Package store and package server replace libdistcacheserver. A store.Store takes the place of the callback table
+// DC_CACHE_cb. The C callbacks run on one thread and receive the current time. The Go methods run concurrently, receive
+// a context, and read the clock themselves.
+//
+//	cache_new, cache_free                           your own constructor and Close; the server calls neither
+//	cache_add, cache_remove, cache_have             Store.Add, Store.Remove, Store.Have
+//	cache_get                                       Store.Get, which returns a slice instead of filling a buffer
+//	cache_num_items, DC_SERVER_items_stored         store.Counter.Len
+//	DC_SERVER_set_cache                             server.Config.Store, set per server instead of globally
+//	DC_SERVER_set_default_cache                     store.NewMemory, or raftstore.Open for durability
+//	DC_SERVER_new, DC_SERVER_free                   server.New, and Server.Shutdown or Server.Close
+//	DC_SERVER_{new,process,del}_client              Server.ServeConn
+//	DC_SERVER_clients_to_sel, DC_SERVER_clients_io  Server.Serve
+//	DC_SERVER_num_operations                        Server.Stats, whose counters are never reset
+//
+// Package client and this package replace libdistcache:
+//
+//	DC_CTX_new, DC_CTX_free                            client.Dial, Client.Close
+//	DC_CTX_FLAG_PERSISTENT                             always on
+//	DC_CTX_FLAG_PERSISTENT_RETRY                       always on for reads and for requests that were not sent
+//	DC_CTX_FLAG_PERSISTENT_LATE                        client.New, which connects on first use
+//	DC_CTX_{add,remove,has}_session                    Client.Add, Client.Remove, Client.Have
+//	DC_CTX_get_session, DC_CTX_reget_session           Client.Get, which always returns the whole session
+//	DC_PLUG, connected to a server                     client.Conn
+//	DC_PLUG_read, DC_PLUG_consume                      Reader.Read
+//	DC_PLUG_write, DC_PLUG_write_more, DC_PLUG_commit  AppendMessage
+//
+// This package keeps libnal's address syntax, and Go's standard library replaces the rest of libnal:
+//
+//	NAL_ADDRESS, NAL_ADDRESS_create                   Address, ParseAddress
+//	NAL_ADDRESS_can_connect                           Address.CheckDial
+//	NAL_LISTENER, NAL_LISTENER_create                 net.Listener, Address.Listen
+//	NAL_CONNECTION, NAL_CONNECTION_create             net.Conn, Address.Dial
+//	NAL_SELECTOR                                      goroutines and blocking calls
+//	NAL_BUFFER                                        packages bufio and bytes
+//	NAL_encode_uint32, NAL_decode_uint32 and similar  binary.BigEndian
 package wire
