@@ -25,7 +25,7 @@ const (
 // ErrSameCluster is returned by Copy, before it has copied anything, for two addresses of one distcache.
 var ErrSameCluster = config.Hint(errors.New("the source and the target are the same cluster"),
 	`A second copy of the keys could evict the originals. Restore a backup on a spare node, and copy from there. `+
-		`See "Restore one database" in operations.md.`)
+		`See "Restore an application" in applications.md.`)
 
 // checkSeparate returns an error if a write to the target could change the source. A master and its replicas have the
 // same replication ID.
