@@ -29,6 +29,8 @@ type Layer struct {
 	released chan struct{}   // released is closed by Release. It is nil unless the Layer was created by HeldLayer.
 	accepts  func(Peer) bool // accepts filters incoming connections. Release sets it.
 
+	dialed dialedConns
+
 	mu    sync.Mutex
 	conns []*accepted
 	seen  map[serverid.ID]sighting
@@ -176,6 +178,15 @@ func (l *Layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	if !l.awaitRelease(ctx) {
 		return nil, errHeld
 	}
+	c, err := l.dialPeer(ctx, peer)
+	if err != nil {
+		return nil, err
+	}
+	return l.dialed.add(c, peer.ID, l.isMember), nil
+}
+
+// dialPeer connects to the address that peer has announced, or else to peer.Address.
+func (l *Layer) dialPeer(ctx context.Context, peer Peer) (net.Conn, error) {
 	g := connHeader{kind: kindRaft, from: l.self, to: peer.ID}
 	if other, ok := l.LastSeen(peer.ID); ok && other != peer.Address {
 		there := Peer{peer.ID, other}
