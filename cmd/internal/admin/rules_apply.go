@@ -146,7 +146,11 @@ func (s *Server) applyAccess(ctx context.Context, req ApplyRequest) (any, error)
 // finishApply does what follows the commit of pl. It waits for the lease even if nothing has changed, because the same
 // request may have just been committed through another node.
 func (s *Server) finishApply(ctx context.Context, node databaseNode, pl *plan) error {
-	if err := awaitLease(ctx); err != nil {
+	await := awaitLease
+	if revokesWrites(pl.before, pl.after) {
+		await = s.awaitWrites
+	}
+	if err := await(ctx); err != nil {
 		return err
 	}
 	for pattern, old := range pl.before.Rules {

@@ -22,7 +22,8 @@ import (
 //     takes a database before it is erased, and no late request erases the database's next owner. After a failure,
 //     the rule is still there, and the request can be repeated.
 //  2. The state machine refuses a write that was checked against the deleted rule; see raftstore/checkedwrite.go. That
-//     does not cover the clients of an unrestricted proxy. So the passwords are removed first, a lease earlier.
+//     does not cover the clients of an unrestricted proxy. So the passwords are removed first, and the commit waits
+//     for the writes that used them.
 //  3. A client without a rule may be unrestricted, and keep writing. The request then fails, and names the databases.
 
 // eraseApplication runs the action "remove" with Erase.
@@ -44,7 +45,7 @@ func (s *Server) eraseApplication(ctx context.Context, req *AccessRequest, resul
 	if err != nil {
 		return nil, err
 	}
-	if err := awaitLease(ctx); err != nil {
+	if err := s.awaitWrites(ctx); err != nil {
 		return nil, err
 	}
 	_, err = s.guard.ChangeWithData(ctx, node, func(p *access.Policy) ([]wire.Part, error) {

@@ -101,7 +101,7 @@ func TestEraseReportsAnUnrestrictedWriter(t *testing.T) {
 		c := s.Direct("shop").Connect("SELECT 2") // Without its rule, the client has the default.
 		var writer sync.WaitGroup
 		writer.Go(func() {
-			for range 20 {
+			for range 40 {
 				c.Do("SET k v")
 				time.Sleep(access.Lease / 4)
 			}

@@ -38,6 +38,7 @@ func Start(t *testing.T, n int, change ...func(*raftstore.Config)) *Site {
 // Admin starts an admin server for n, and returns a client of its socket. Each function in change modifies the server.
 func (s *Site) Admin(n *testcluster.Node, change ...func(*admin.Server)) *admin.Client {
 	server := admin.NewServer(node{n.Store, s}, slog.New(slog.NewTextHandler(&s.Audit, nil)))
+	server.RequestTimeout = 2 * time.Second // the default of the protocol servers
 	server.HandleAccess(n.AccessGuard(), nil)
 	for _, f := range change {
 		f(server)
@@ -83,10 +84,10 @@ func (s *Site) Allow(pattern string, rule access.Rule) {
 }
 
 // AuthProxy starts a proxy with the given name that checks passwords. Its rule must allow that.
-func (s *Site) AuthProxy(name string) testsite.Endpoint {
+func (s *Site) AuthProxy(name string, nodes ...*testcluster.Node) testsite.Endpoint {
 	s.ChangeRedis = func(cfg *resp.Config) { cfg.ClusterPasswords = true }
 	defer func() { s.ChangeRedis = nil }()
-	e := s.Proxied(name)
+	e := s.Proxied(name, nodes...)
 	e.Proxy.Settle(s.Context())
 	return e
 }
