@@ -48,6 +48,9 @@ func (s *Server) eraseApplication(ctx context.Context, req *AccessRequest, resul
 	if err := s.awaitWrites(ctx); err != nil {
 		return nil, err
 	}
+	if err := mergeLimitRecords(ctx, node, result.Databases); err != nil {
+		return nil, err
+	}
 	_, err = s.guard.ChangeWithData(ctx, node, func(p *access.Policy) ([]wire.Part, error) {
 		return s.deleteRuleAndData(ctx, node, p, req, result)
 	})
@@ -75,6 +78,20 @@ func (s *Server) revokePasswords(ctx context.Context, p *access.Policy, req *Acc
 	}
 	if _, exists := p.Rules[req.Name]; !exists && result.RemovedPasswords == 0 {
 		return errNoSuch("rule", req.Name)
+	}
+	return nil
+}
+
+// mergeLimitRecords leaves one record for the limit of each database that will be erased. Concurrent changes can leave
+// several, and erasing only the newest would revive an older limit for the database's next owner.
+func mergeLimitRecords(ctx context.Context, node databaseNode, databases []RuleDatabase) error {
+	for _, d := range databases {
+		if !d.Erased || !d.HasLimit() {
+			continue
+		}
+		if err := node.ChangeLimit(ctx, uint8(d.DB), func(*raftstore.Limit) {}); err != nil {
+			return err
+		}
 	}
 	return nil
 }

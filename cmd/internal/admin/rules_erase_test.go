@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/cmd/internal/admin"
 	"github.com/distcache/distcache/cmd/internal/test/adminsite"
 	"github.com/distcache/distcache/internal/access"
+	"github.com/distcache/distcache/internal/data/dblimit"
 	"github.com/distcache/distcache/internal/test/fronttest"
 	"github.com/distcache/distcache/internal/test/testsite"
 	"github.com/distcache/distcache/internal/test/testutil"
@@ -129,6 +130,18 @@ func TestFailedEraseCanBeRepeated(t *testing.T) {
 }
 
 // TestEraseWithConcurrentChange makes a change just before the commit that would erase the databases 1 to 3.
+func TestEraseRemovesALimitThatHasTwoRecords(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, 1)
+		s.do(adding("shop", mebibyte))
+		key := dblimit.Limit{MaxKeys: 1}.Key(2) // This is what a concurrent "dc_admin limit" commits.
+		_, err := s.Leader().Commit(s.Context(), []wire.Part{{Do: wire.DoStore, Key: key}})
+		testutil.OK(t, err)
+		s.do(erasing("shop"))
+		s.WantLimits("after erasing", nil)
+	})
+}
+
 func TestEraseWithConcurrentChange(t *testing.T) {
 	for name, test := range map[string]struct {
 		change    func(*site)
