@@ -28,7 +28,7 @@ func TestConnectionsAreNotStuck(t *testing.T) {
 	c, err = layer(m, self).Dial(target("n2/00000001", raft.ServerAddress(m.Addr().String())), time.Minute)
 	testutil.OK(t, err)
 	defer c.Close()
-	if d := userTimeout(t, c.(*progressConn).Conn); d != rpcTimeout {
+	if d := userTimeout(t, c.(*dialedConn).Conn.(*progressConn).Conn); d != rpcTimeout {
 		t.Errorf("for Raft: %s", d)
 	}
 }
