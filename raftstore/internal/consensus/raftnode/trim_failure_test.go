@@ -27,7 +27,7 @@ func (m *fullMachine) Flush() error {
 func TestFailedTrimsAreLoggedOnce(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		const attempts = 30
-		m := &fullMachine{machine: &machine{entered: make(chan struct{}, 1), let: make(chan struct{})}}
+		m := &fullMachine{machine: &machine{entered: make(chan struct{}, 2), let: make(chan struct{})}}
 		close(m.let)
 		var messages testutil.Buffer
 		o := options(t, m, raftlog.Options{OpenFiles: openMemoryFiles})
@@ -40,6 +40,9 @@ func TestFailedTrimsAreLoggedOnce(t *testing.T) {
 		testutil.OK(t, n.Bootstrap([]Member{{ID: n.ID(), Address: "local"}}))
 		n.StartElection(t.Context())
 		<-n.Leads()
+		// The large write can start a trim before it is applied, and Raft takes no snapshot of an empty state.
+		_, err = n.Propose([]byte{0})()
+		testutil.OK(t, err)
 		_, err = n.Propose(make([]byte, o.LogBytes))()
 		testutil.OK(t, err)
 
