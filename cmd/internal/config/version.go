@@ -10,7 +10,7 @@ import (
 
 // number is the version number of this source tree. Between releases, it is the number of the next release followed by
 // "-dev". CONTRIBUTING.md says when to change it.
-const number = "0.20.0-dev"
+const number = "0.20.0"
 
 // The Makefile sets these variables through the linker.
 var (
